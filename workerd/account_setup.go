@@ -49,7 +49,7 @@ func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
 		w.log.Info("executors and drivers run as another user", "user", w.cfg.RunAs)
 	}
 	if names := p.accounts.Withheld(w.deps.Environ); len(names) > 0 {
-		w.log.Info("withholding variables or their credentials from jobs; --pass-env passes them",
+		w.log.Info("withholding variables or their credentials from jobs; worker.pass_env passes them",
 			"names", strings.Join(names, ","))
 	}
 	if err := p.accounts.CheckPasswd(); err != nil {

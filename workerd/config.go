@@ -37,7 +37,9 @@ type Config struct {
 	// Discovery maps resource names to scripts that print their addresses.
 	Discovery map[string]string
 	Labels    map[string]string
-	// HealthCommand, HealthInterval and HealthTimeout are as in config.Worker; 0 selects the default.
+	// HealthCommand is a shell command. While it fails or exceeds HealthTimeout, the worker accepts no work.
+	// HealthInterval is the time between its runs, and between those of the discovery scripts. Only tests set the two
+	// durations.
 	HealthCommand  string
 	HealthInterval time.Duration
 	HealthTimeout  time.Duration
@@ -139,9 +141,7 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		Name:      c.Name,
 		WorkDir:   c.Worker.WorkDir,
 
-		HealthCommand:  c.Worker.HealthCommand,
-		HealthInterval: c.Worker.HealthInterval,
-		HealthTimeout:  c.Worker.HealthTimeout,
+		HealthCommand: c.Worker.HealthCommand,
 
 		WorkBudgetBytes:    c.Worker.WorkBudgetMiB << 20,
 		ArtifactCacheBytes: c.Worker.ArtifactCacheMiB << 20,
@@ -185,8 +185,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.WorkDir == "" {
 		c.WorkDir = filepath.Join(c.DataDir, "work")
 	}
-	c.HealthInterval = cmp.Or(c.HealthInterval, config.DefaultHealthInterval)
-	c.HealthTimeout = cmp.Or(c.HealthTimeout, config.DefaultHealthTimeout)
+	c.HealthInterval = cmp.Or(c.HealthInterval, 30*time.Second)
+	c.HealthTimeout = cmp.Or(c.HealthTimeout, 20*time.Second)
 	if c.ArtifactCacheBytes == 0 {
 		c.ArtifactCacheBytes = config.DefaultArtifactCacheMiB << 20
 	}

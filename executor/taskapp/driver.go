@@ -71,7 +71,7 @@ func New(cfg Config) (*Driver, error) {
 // Run listens for executors, registers the application and blocks until it terminates. It returns
 // nil after Finish, a *tasksched.AppEndedError if the cluster or an operator terminates the
 // application, and an error wrapping ctx.Err() if ctx is done. Without Finish, the cluster terminates
-// the application after scheduler.driver_timeout. Run fails the application if no worker can connect
+// the application after the driver timeout. Run fails the application if no worker can connect
 // to the driver. It may be called only once.
 func (d *Driver) Run(ctx context.Context) error {
 	if d.started.Swap(true) {

@@ -118,7 +118,7 @@ func Open(dir string) (*Authority, error) {
 	bundle, err := readCerts(filepath.Join(dir, BundleFile))
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("%w: create one with hearth ca init %s", err, dir)
+			err = fmt.Errorf("%w: create one with hearth operator ca init %s", err, dir)
 		}
 		return nil, fmt.Errorf("open CA: %w", err)
 	}
@@ -137,7 +137,7 @@ func Open(dir string) (*Authority, error) {
 		return nil, fmt.Errorf("open CA: %s: must be the key of a certificate in %s",
 			filepath.Join(dir, KeyFile), BundleFile)
 	case !a.signer.IsCA || len(a.signer.Subject.Organization) != 1:
-		return nil, fmt.Errorf("open CA: %s: not created by hearth ca init (no cluster name)",
+		return nil, fmt.Errorf("open CA: %s: not created by hearth operator ca init (no cluster name)",
 			filepath.Join(dir, BundleFile))
 	}
 	a.cluster = a.signer.Subject.Organization[0]
@@ -146,7 +146,8 @@ func Open(dir string) (*Authority, error) {
 
 func checkLifetime(d time.Duration) error {
 	if d < MinLifetime || d > MaxLifetime {
-		return fmt.Errorf("lifetime %s: must be between %s and %d days", d, MinLifetime, int(MaxLifetime.Hours()/24))
+		return fmt.Errorf("lifetime %s: must be between %s and %s",
+			model.FormatDuration(d), model.FormatDuration(MinLifetime), model.FormatDuration(MaxLifetime))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package ca implements the file-based certificate authority behind "hearth ca". It issues,
+// Package ca implements the file-based certificate authority behind "hearth operator ca". It issues,
 // renews and revokes role certificates, and rotates the CA without downtime.
 //
 // Daemons never need the CA key; they verify peers with package tlsconf. There are two kinds of

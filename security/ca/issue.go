@@ -70,7 +70,7 @@ func (a *Authority) Issue(out string, req Request) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	if err := checkAbsent(out, BundleFile, NodeCertFile, NodeKeyFile, GossipKeyFile); err != nil {
-		return nil, fmt.Errorf("%s: %w; use hearth ca renew to replace a certificate", what, err)
+		return nil, fmt.Errorf("%s: %w; use hearth operator ca renew to replace a certificate", what, err)
 	}
 	cert, key, err := a.sign(req, hosts, addrs)
 	if err != nil {
@@ -164,8 +164,8 @@ func (a *Authority) check(req Request) (hosts []string, addrs []net.IP, err erro
 	if end := a.now().Add(req.Lifetime); end.After(a.signer.NotAfter) {
 		errs = append(errs,
 			fmt.Errorf("lifetime %s: must not outlive the CA, which expires on %s: "+
-				"use a shorter lifetime or rotate the CA (hearth ca rotate start)",
-				req.Lifetime, a.signer.NotAfter.UTC().Format(time.RFC3339)))
+				"use a shorter lifetime or rotate the CA (hearth operator ca rotate start)",
+				model.FormatDuration(req.Lifetime), a.signer.NotAfter.UTC().Format(time.RFC3339)))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)

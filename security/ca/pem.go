@@ -117,7 +117,7 @@ func readKey(path string) (*ecdsa.PrivateKey, error) {
 	}
 	ec, ok := key.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("%s: must be a key created by hearth ca, got %T", path, key)
+		return nil, fmt.Errorf("%s: must be a key created by hearth operator ca, got %T", path, key)
 	}
 	return ec, nil
 }

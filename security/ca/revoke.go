@@ -138,7 +138,7 @@ func (a *Authority) Find(what string) ([]Issued, error) {
 			return nil, err
 		}
 		if certs[0].IsCA {
-			return nil, fmt.Errorf("%s: a CA cannot be revoked; use hearth ca rotate", path)
+			return nil, fmt.Errorf("%s: a CA cannot be revoked; use hearth operator ca rotate", path)
 		}
 		return []Issued{issuedOf(certs[0])}, nil
 	}

@@ -53,7 +53,8 @@ func (a *Authority) checkPhase(next, old bool, hint string) error {
 // StartRotation creates a second CA. Nodes trust both after their next renewal. The old CA still
 // signs.
 func (a *Authority) StartRotation(lifetime time.Duration) error {
-	phaseErr := a.checkPhase(false, false, "a rotation is already in progress: run hearth ca rotate switch or finish")
+	phaseErr := a.checkPhase(false, false,
+		"a rotation is already in progress: run hearth operator ca rotate switch or finish")
 	if err := errors.Join(checkLifetime(lifetime), phaseErr); err != nil {
 		return fmt.Errorf("start CA rotation: %w", err)
 	}
@@ -79,7 +80,7 @@ func (a *Authority) StartRotation(lifetime time.Duration) error {
 
 // SwitchRotation makes the new CA the signer.
 func (a *Authority) SwitchRotation() error {
-	if err := a.checkPhase(true, false, "run hearth ca rotate start first"); err != nil {
+	if err := a.checkPhase(true, false, "run hearth operator ca rotate start first"); err != nil {
 		return fmt.Errorf("switch to the new CA: %w", err)
 	}
 	next, err := readKey(a.path(nextKeyFile))
@@ -106,7 +107,7 @@ func (a *Authority) SwitchRotation() error {
 
 // FinishRotation removes the old CA from the bundle and deletes its key.
 func (a *Authority) FinishRotation() error {
-	if err := a.checkPhase(false, true, "run hearth ca rotate switch first"); err != nil {
+	if err := a.checkPhase(false, true, "run hearth operator ca rotate switch first"); err != nil {
 		return fmt.Errorf("finish CA rotation: %w", err)
 	}
 	bundle := []*x509.Certificate{a.signer}

@@ -51,11 +51,12 @@ func readRevoked(caFile string, authorities []*x509.Certificate) (revoked, error
 			break
 		}
 		if block.Type != crlBlock {
-			return nil, fmt.Errorf("%s: must hold CRLs from hearth ca revoke, found %q", path, clip(block.Type))
+			return nil, fmt.Errorf("%s: must hold CRLs from hearth operator ca revoke, found %q",
+				path, clip(block.Type))
 		}
 		list, err := x509.ParseRevocationList(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("%s: must hold CRLs from hearth ca revoke: %w", path, err)
+			return nil, fmt.Errorf("%s: must hold CRLs from hearth operator ca revoke: %w", path, err)
 		}
 		isSigner := func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }
 		if !slices.ContainsFunc(authorities, isSigner) {
@@ -68,7 +69,7 @@ func readRevoked(caFile string, authorities []*x509.Certificate) (revoked, error
 		}
 	}
 	if lists == 0 {
-		return nil, fmt.Errorf("%s: must hold CRLs from hearth ca revoke, found none", path)
+		return nil, fmt.Errorf("%s: must hold CRLs from hearth operator ca revoke, found none", path)
 	}
 	return out, nil
 }

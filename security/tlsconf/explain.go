@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	errNeedsTLS = errors.New("the server uses TLS: run `hearth login --masters ADDRESSES --ca-file ca.pem`, " +
+	errNeedsTLS = errors.New("the server uses TLS: run `hearth login --masters ADDRESSES --tls-ca-file ca.pem`, " +
 		"or set --tls-dir if you have a certificate")
 	errNeedsCert = errors.New("the server requires a client certificate: set --tls-dir; " +
 		"a token is enough only at masters that run with --tokens required")

@@ -139,7 +139,7 @@ func readPair(certPath, keyPath string, now time.Time) (*tls.Certificate, error)
 	// X509KeyPair has parsed the leaf.
 	switch leaf := pair.Leaf; {
 	case now.After(leaf.NotAfter):
-		return nil, fmt.Errorf("cert_file %s: expired on %s: renew it with hearth ca renew",
+		return nil, fmt.Errorf("cert_file %s: expired on %s: renew it with hearth operator ca renew",
 			certPath, formatTime(leaf.NotAfter))
 	case now.Before(leaf.NotBefore):
 		return nil, fmt.Errorf("cert_file %s: not valid until %s (now %s): check the system clock",

@@ -18,7 +18,7 @@ func RequireClientCert(next http.Handler, open ...string) http.Handler {
 		if r.TLS != nil && len(r.TLS.PeerCertificates) == 0 && !slices.Contains(open, r.URL.Path) {
 			w.Header().Set("Connection", "close")
 			http.Error(w, "client certificate required: curl --cacert ca.pem --cert client.pem --key client-key.pem "+
-				"(browsers log in at masters that run with --tokens required and --http-client-auth auto)",
+				"(browsers log in at masters that run with --tokens required and the default http.client_auth)",
 				http.StatusUnauthorized)
 			return
 		}

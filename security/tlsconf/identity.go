@@ -104,7 +104,7 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	}
 	if len(found) != 1 {
 		return Identity{}, fmt.Errorf("%w: certificate %q has %d hearth://CLUSTER/ROLE/NAME URIs, want 1; "+
-			"create it with hearth ca issue",
+			"create it with hearth operator ca issue",
 			ErrNoIdentity, clip(cert.Subject.CommonName), len(found))
 	}
 	u := found[0]

@@ -92,13 +92,14 @@ func (s *Source) Require(role Role) error {
 		return nil
 	}
 	if m := s.state.Load(); m.cert.Leaf != nil && m.revoked.has(m.cert.Leaf) {
-		return fmt.Errorf("cert_file %s: is revoked in %s: create a new one with hearth ca issue --role %s",
+		return fmt.Errorf("cert_file %s: is revoked in %s: create a new one with hearth operator ca issue %s/NAME",
 			s.files.CertFile, revokedPath(s.files.CAFile), role)
 	}
 	if s.Identity().Role == role {
 		return nil
 	}
-	return fmt.Errorf("cert_file %s: must be a certificate for a %s, got %s: create one with hearth ca issue --role %s",
+	return fmt.Errorf("cert_file %s: must be a certificate for a %s, got %s: "+
+		"create one with hearth operator ca issue %s/NAME",
 		s.files.CertFile, role, s.Identity(), role)
 }
 

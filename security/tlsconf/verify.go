@@ -161,7 +161,7 @@ func verifyError(leaf *x509.Certificate, err error, now time.Time) error {
 			return fmt.Errorf("%w: %s is valid from %s: check for clock skew",
 				ErrNotYetValid, whose, formatTime(end.NotBefore))
 		}
-		return fmt.Errorf("%w: %s expired on %s: renew it with hearth ca renew",
+		return fmt.Errorf("%w: %s expired on %s: renew it with hearth operator ca renew",
 			ErrExpired, whose, formatTime(end.NotAfter))
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
 		return fmt.Errorf("%w: certificate of %s lacks the required extended key usage", ErrWrongUsage, who)

@@ -101,7 +101,7 @@ func TestRequire_RejectsWrongRole(t *testing.T) {
 	if err := s.Require(RoleMaster); err != nil {
 		t.Errorf("a master with a master's certificate: %v", err)
 	}
-	if err := s.Require(RoleWorker); err == nil || !strings.Contains(err.Error(), "hearth ca issue --role worker") {
+	if err := s.Require(RoleWorker); err == nil || !strings.Contains(err.Error(), "hearth operator ca issue worker/NAME") {
 		t.Errorf("a worker with a master's certificate: got error %v, want a hint", err)
 	}
 }

@@ -26,7 +26,7 @@ func withOneWorker(t *testing.T, test func(*testing.T, *simCLI)) {
 func TestSimKill_ContinuesAfterTerminatedTarget(t *testing.T) {
 	withOneWorker(t, func(_ *testing.T, s *simCLI) {
 		driver, app := string(s.submitDriver(false, 1, 64, "fail", "7")), string(s.c.Submit(testcluster.Sleepers("old", 1)))
-		s.want("driver wait "+driver, 7)
+		s.want("wait "+driver, 7)
 		s.want("kill "+app+"/0", 0)
 		time.Sleep(20 * time.Second)
 		s.want("kill "+driver+" "+app+"/0 "+app, cmdutil.ExitFailed, "already FAILED", "told to stop: "+app)
@@ -37,13 +37,13 @@ func TestSimKill_ContinuesAfterTerminatedTarget(t *testing.T) {
 func TestSimSubmit_KillOnInterrupt(t *testing.T) {
 	withOneWorker(t, func(t *testing.T, s *simCLI) {
 		for _, tc := range []struct {
-			submit, wait string
-			code         int
+			submit string
+			code   int
 		}{
-			{"submit --private-dir --wait --kill-on-interrupt", "wait", cmdutil.ExitKilled},
-			{"submit --cores 99 --kill-on-interrupt", "wait", cmdutil.ExitKilled},
-			{"driver submit --follow --kill-on-interrupt", "driver wait", cmdutil.ExitKilled},
-			{"submit --private-dir --wait", "wait", cmdutil.ExitTimeout},
+			{"submit --private-dir --wait --kill-on-interrupt", cmdutil.ExitKilled},
+			{"submit --cores 99 --kill-on-interrupt", cmdutil.ExitKilled},
+			{"submit --deploy-mode cluster --follow --kill-on-interrupt", cmdutil.ExitKilled},
+			{"submit --private-dir --wait", cmdutil.ExitTimeout},
 		} {
 			ctx, interrupt := context.WithCancel(t.Context())
 			time.AfterFunc(5*time.Second, interrupt)
@@ -58,7 +58,7 @@ func TestSimSubmit_KillOnInterrupt(t *testing.T) {
 			if strings.Contains(out.String(), "interrupted: stopping") != hadProcess {
 				t.Errorf("%s: want \"stopping\" only if a process may still run:\n%s", tc.submit, &out)
 			}
-			s.want(tc.wait+" --timeout 20s "+regexp.MustCompile(`(app|driver)-[\d-]+`).FindString(out.String()), tc.code)
+			s.want("wait --timeout 20s "+regexp.MustCompile(`(app|driver)-[\d-]+`).FindString(out.String()), tc.code)
 		}
 		s.want("submit --detach --kill-on-interrupt true", cmdutil.ExitUsage, "mutually exclusive")
 	})

@@ -63,16 +63,16 @@ func TestSimClusterLogin_RevokedTokenStaysInvalidAfterDataLoss(t *testing.T) {
 		if err := os.CopyFS(stolen, os.DirFS(home)); err != nil {
 			x.t.Fatal(err)
 		}
-		x.want("token revoke "+first, 0)
+		x.want("operator token revoke "+first, 0)
 	})
 	if err := os.Chmod(filepath.Join(stolen, ".config/hearth/login/token"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	withEmptyMaster(t, dir, func(x *simCLI) {
 		logIn(x)
-		x.want("token list", 0, "olga")
+		x.want("operator token list", 0, "olga")
 		x.s.Env = []string{"HOME=" + stolen}
-		x.want("token list", cmdutil.ExitRejected)
+		x.want("operator token list", cmdutil.ExitRejected)
 	})
 }
 
@@ -82,7 +82,7 @@ func TestSimClusterLogin_KeepsAnotherOperatorsToken(t *testing.T) {
 		x.s.Env = []string{"HOME=" + home}
 		x.run("cluster", "login", dir)
 		token := filepath.Join(t.TempDir(), "token")
-		x.run("token", "create", "--role", "operator", "--name", "pia", "--out", token)
+		x.run("operator", "token", "create", "--role", "operator", "--user", "pia", "--out", token)
 		if err := os.Rename(token, filepath.Join(home, ".config/hearth/login/token")); err != nil {
 			x.t.Fatal(err)
 		}

@@ -65,7 +65,7 @@ func TestSimClusterRemove_WorkerThenLeader(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		r, leader := newHostsRig(t, c), c.AwaitLeader(0)
 		const warning = "the next failure of a master costs the quorum"
-		if out := r.run("status"); strings.Contains(out, warning) {
+		if out := r.run("status", "-o", "wide"); strings.Contains(out, warning) {
 			t.Errorf("three masters: got\n%s", out)
 		}
 		app := c.Submit(testcluster.Sleepers("service", 4))
@@ -82,7 +82,7 @@ func TestSimClusterRemove_WorkerThenLeader(t *testing.T) {
 		r.remove(leader.Host, "", 0)
 		r.wantWorker(leader.Host, model.WorkerDrained)
 		c.Running(app, 4, time.Minute)
-		r.want("status", 0, warning+" (voters up: 2 of 2, needed: 2)")
+		r.want("status -o wide", 0, "The cluster is degraded", warning+" (voters up: 2 of 2, needed: 2)")
 		c.DropMaster(leader)
 		c.Expect = 2
 	})
@@ -107,7 +107,7 @@ func TestSimClusterRemove_DeadHostAndRefusals(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		r, leader := newHostsRig(t, c), c.AwaitLeader(0)
 		dead, standby := c.Masters(leader)[0], c.Masters(leader)[1]
-		r.want("drain --dead "+string(r.workers[dead.Host].ID()), cmdutil.ExitRejected, "is not dead")
+		r.want("worker drain --dead "+string(r.workers[dead.Host].ID()), cmdutil.ExitRejected, "is not dead")
 		time.Sleep(2 * time.Second) // gossip converges
 		c.PowerOff(dead.Host)
 		time.Sleep(10 * time.Second)

@@ -11,12 +11,13 @@ import (
 )
 
 var (
-	codeSpan   = regexp.MustCompile("`(hearth [^`]+)`")
-	codeBlock  = regexp.MustCompile("(?s)```[a-z]*\n(.*?)```")
-	codeLine   = regexp.MustCompile(`(?m)(?:^ *|[$(;|&] ?|do |then )(hearth .*)`)
-	endOfWords = regexp.MustCompile(`#| -- | ::: |[|;&)<>]`)
-	quoted     = regexp.MustCompile(`'[^']*'`)
-	flagName   = regexp.MustCompile(`^--([a-z][a-z-]*)`)
+	codeSpan    = regexp.MustCompile("`(hearth [^`]+)`")
+	codeBlock   = regexp.MustCompile("(?s)```[a-z]*\n(.*?)```")
+	codeLine    = regexp.MustCompile(`(?m)(?:^ *|[$(;|&] ?|do |then )(hearth .*)`)
+	endOfWords  = regexp.MustCompile(`#| -- | ::: |[|;&)<>]`)
+	quoted      = regexp.MustCompile(`'[^']*'`)
+	commandWord = regexp.MustCompile(`^[a-z][a-z-]*$`)
+	flagName    = regexp.MustCompile(`^--([a-z][a-z-]*)`)
 )
 
 // commandsIn extracts the hearth command lines from a Markdown document. Each is cut at the first
@@ -41,10 +42,10 @@ func commandsIn(text string) []string {
 	return lines
 }
 
-func TestDocs_UseExistingFlags(t *testing.T) {
+func TestDocs_UseExistingCommandsAndFlags(t *testing.T) {
 	const top = "../../.."
 	paths := []string{filepath.Join(top, "README.md")}
-	for _, dir := range []string{"docs", "docs/adr", "docs/formats", "docs/integrations", "deploy"} {
+	for _, dir := range []string{"docs", "docs/adr", "docs/formats", "docs/integrations", "docs/runbooks", "docs/checklists", "deploy"} {
 		more, err := filepath.Glob(filepath.Join(top, dir, "*.md"))
 		if err != nil {
 			t.Fatal(err)
@@ -64,6 +65,9 @@ func TestDocs_UseExistingFlags(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %s: %v", path, line, err)
 				continue
+			}
+			if cmd.HasSubCommands() && len(rest) > 0 && commandWord.MatchString(rest[0]) {
+				t.Errorf("%s: %s: %s has no subcommand %s", path, line, cmd.CommandPath(), rest[0])
 			}
 			for _, word := range rest {
 				m := flagName.FindStringSubmatch(word)

@@ -98,9 +98,9 @@ func TestHelp_OrderOfFlags(t *testing.T) {
 		firstFlags   []string
 		lastHeadings []string
 	}{
-		{"hearth spark submit", []string{"class", "name", "conf"}, []string{cmdutil.ConnectionFlags, cmdutil.CompatibilityFlags}},
+		{"hearth spark submit", []string{"class", "name", "conf"}, []string{cmdutil.OtherFlags, cmdutil.ConnectionFlags}},
 		{"hearth master", []string{"config", "data-dir"}, []string{cmdutil.OtherFlags, cmdutil.ConnectionFlags}},
-		{"hearth audit", []string{"since", "principal"}, []string{cmdutil.PlainFlags, cmdutil.ConnectionFlags}},
+		{"hearth operator audit", []string{"since", "user"}, []string{cmdutil.PlainFlags, cmdutil.ConnectionFlags}},
 	} {
 		help := helpOf(t, c.command)
 		flags := captures(flagRow, help)

@@ -37,26 +37,26 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 			}
 		}
 		link := "https://example.org/spark/history/" + logged + "/"
-		pages := []string{"/apps/" + logged, "/apps/" + driver, "/history?name=etl"}
+		pages := []string{"/jobs/" + logged, "/jobs/" + driver, "/jobs?state=all&name=etl"}
 		wantLinks := func() {
 			t.Helper()
-			for _, line := range []string{"app " + logged, "driver status " + driver} {
+			for _, line := range []string{"job show " + logged, "job show " + driver} {
 				s.want(line, 0, "history ui  "+link)
 				s.want(line+" -o json", 0, link)
 			}
-			s.want("history --limit 0 -o json", 0, link)
+			s.want("job list --all --limit 0 -o json", 0, link)
 			for _, path := range pages {
 				if !strings.Contains(s.httpGet(m, path), `<a href="`+link+`">`) {
 					t.Errorf("%s does not link to %s", path, link)
 				}
 			}
-			for _, path := range []string{"/v1/apps/" + logged, "/v1/drivers/" + driver} {
+			for _, path := range []string{"/v1/jobs/" + logged, "/v1/jobs/" + driver} {
 				if body := s.httpGet(m, path); !strings.Contains(body, link) {
 					t.Errorf("%s lacks %s: %s", path, link, body)
 				}
 			}
 			// Both applications are on the page of their job.
-			if strings.Contains(s.httpGet(m, "/apps/"+unlogged), "/history/"+unlogged) {
+			if strings.Contains(s.httpGet(m, "/jobs/"+unlogged), "/history/"+unlogged) {
 				t.Errorf("%s has a link without an event log", unlogged)
 			}
 		}
@@ -65,11 +65,11 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		s.want("settings set history_server_url=https://example.org/spark/", 0)
 		wantNoLink("while the application is active", pages...)
 		s.want("kill "+driver, 0)
-		s.want("driver wait "+driver, 130)
+		s.want("wait "+driver, 130)
 		wantLinks()
 		if !testing.Short() { // eviction takes 400 submissions
 			s.evictTerminated("")
-			s.want("app "+logged, 0, "evicted")
+			s.want("job show "+logged, 0, "evicted")
 			wantLinks()
 		}
 		s.want("settings set history_server_url=", 0)

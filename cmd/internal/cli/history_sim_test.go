@@ -47,7 +47,9 @@ func (s *simCLI) evictTerminated(user string) {
 		filler.Name = fmt.Sprint("filler ", i)
 		s.c.Kill(s.c.Submit(filler))
 	}
-	s.run("kill", "--all-drivers", "--yes")
+	if err := cl.KillDrivers(s.t.Context(), ""); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
@@ -61,49 +63,49 @@ func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 		spec.Kind, spec.Completions, spec.Command.Argv = model.KindBatch, 1, []string{"sleep", "2"}
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "fail", "7"))
 		s.want("wait "+app, 0)
-		s.want("driver wait "+driver, 7)
+		s.want("wait "+driver, 7)
 		s.evictTerminated("")
 
 		s.want("wait "+app, 0)
-		s.want("app "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "evicted")
+		s.want("job show "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "evicted")
 		s.want("why "+app, 0, "FINISHED")
 		s.want("kill "+app, cmdutil.ExitFailed, "already FINISHED")
-		s.want("driver wait "+driver, 7, "FAILED")
-		s.want("driver status "+driver, 0, "exit code   7", "evicted")
+		s.want("wait "+driver, 7, "FAILED")
+		s.want("job show "+driver, 0, "exit code   7", "evicted")
 		s.want("why "+driver, 0, "FAILED")
 		s.want("kill "+driver, cmdutil.ExitFailed, "already FAILED")
-		for _, path := range []string{"/apps/" + app, "/apps/" + driver} {
+		for _, path := range []string{"/jobs/" + app, "/jobs/" + driver} {
 			if page := s.httpGet(m, path); !strings.Contains(page, "history") {
 				t.Errorf("%s does not show an evicted job:\n%s", path, page)
 			}
 		}
 
-		s.want("history", 0, "showing the latest 100 records")
-		s.want("history --state running", cmdutil.ExitUsage, "must be one of")
+		s.want("job list --all", 0, "showing the first 100 jobs")
+		s.want("job list --state done", cmdutil.ExitUsage, "must be one of")
 		for filter, want := range map[string]int{
 			"--limit=0": 402, "--limit=7": 7, "--name=irs": 1, "--state=failed": 1, "--user=nobody": 0, "--queue=other": 0, "--since=1h": 100,
 		} {
-			if v := runJSON[api.HistoryView](s, "history", filter); len(v.Records) != want || (v.NextPageToken != "") != (want == 7 || want == 100) {
-				t.Errorf("history %s: got %d records and the next page %q, want %d", filter, len(v.Records), v.NextPageToken, want)
+			if v := runJSON[api.JobsResponse](s, "job", "list", "--all", filter); len(v.Jobs) != want || (v.NextPageToken != "") != (want == 7 || want == 100) {
+				t.Errorf("job list --all %s: got %d records and the next page %q, want %d", filter, len(v.Jobs), v.NextPageToken, want)
 			}
 		}
 		time.Sleep(2 * time.Second)
-		if v := runJSON[api.HistoryView](s, "history", "--since=1s"); len(v.Records) != 0 {
-			t.Errorf("history --since=1s: got %d records, want none", len(v.Records))
+		if v := runJSON[api.JobsResponse](s, "job", "list", "--all", "--since=1s"); len(v.Jobs) != 0 {
+			t.Errorf("job list --since=1s: got %d records, want none", len(v.Jobs))
 		}
 
 		s.run("settings", "set", "history_max_records=5")
-		s.want("history", 0, "the history is full")
+		s.want("job list --all --limit 0", 0, "the history is full")
 		for id, commands := range map[string][]string{
-			app:    {"app", "wait", "why", "kill", "logs", "logs -f"},
-			driver: {"driver status", "driver wait", "why", "kill", "app", "wait", "logs", "logs --grep x"},
+			app:    {"job show", "wait", "why", "kill", "logs", "logs -f"},
+			driver: {"job show", "why", "kill", "wait", "logs", "logs --grep x"},
 		} {
 			for _, command := range commands {
 				s.want(command+" "+id, cmdutil.ExitUnknownJob, "has expired")
 				s.want(command+" "+id+"999", cmdutil.ExitUnknownJob, "never existed")
 			}
 		}
-		s.want("app app-19", cmdutil.ExitUnknownJob, "no job has this ID or prefix")
+		s.want("job show app-19", cmdutil.ExitUnknownJob, "no job has this ID or prefix")
 	})
 }
 
@@ -123,23 +125,24 @@ func TestSimNames_ShownAndAccepted(t *testing.T) {
 		c.Running(app, 1, 10*time.Second)
 		c.Agree()
 
-		s.want("status", 0, "gpu-1", "third")
+		s.want("status", 0, "third")
+		s.want("worker list", 0, "gpu-1")
 		s.want("operator raft list", 0, "twin", "third")
-		s.want("app "+string(app), 0, fmt.Sprintf("%s (gpu-1)", gpu.ID()))
-		for path, name := range map[string]string{"/": "third", "/workers": "gpu-1", "/apps/" + string(app): "gpu-1"} {
+		s.want("job show -o wide "+string(app), 0, fmt.Sprintf("%s (gpu-1)", gpu.ID()))
+		for path, name := range map[string]string{"/masters": "third", "/workers": "gpu-1", "/jobs/" + string(app): "gpu-1"} {
 			if !strings.Contains(s.httpGet(m, path), name) {
 				t.Errorf("%s does not show %s", path, name)
 			}
 		}
 		c.Kill(app)
-		s.want("drain GPU-1", 0, string(gpu.ID()), "gpu-1")
+		s.want("worker drain GPU-1", 0, string(gpu.ID()), "gpu-1")
 		waiting := s.submit("big 2", big, model.KindService, "sleep", "forever")
 		s.awaitReason(m, waiting, "(gpu-1)")
 		c.Kill(waiting)
-		s.want("undrain gpu-1", 0, "ALIVE")
-		s.want("drain small", cmdutil.ExitUsage, `2 workers are named "small"`)
+		s.want("worker undrain gpu-1", 0, "ALIVE")
+		s.want("worker drain small", cmdutil.ExitUsage, `2 workers are named "small"`)
 		c.StopWorker(old)
-		s.want("drain small", 0, string(replacement.ID()))
+		s.want("worker drain small", 0, string(replacement.ID()))
 
 		s.want("operator raft transfer twin", cmdutil.ExitUsage, `2 masters are named "twin"`)
 		s.want("operator raft transfer third", 0)
@@ -188,7 +191,7 @@ func TestSimHistory_UnknownOutcomeIsNoSuccess(t *testing.T) {
 				t.Errorf("%s: want UNKNOWN and not FINISHED:\n%s", what, text)
 			}
 		}
-		for _, line := range []string{"apps --all", "apps --all -o json"} {
+		for _, line := range []string{"job list --all", "job list --all -o json"} {
 			wantUnknown(line, s.run(strings.Fields(line)...))
 		}
 		for path, want := range map[string]string{"/json/completedapps": "FINISHED", "/metrics": `hearth_apps{state="UNKNOWN"} 1`} {
@@ -200,13 +203,13 @@ func TestSimHistory_UnknownOutcomeIsNoSuccess(t *testing.T) {
 			if evict {
 				s.evictTerminated("ann")
 			}
-			for _, line := range []string{"app " + app, "why " + app, "history --state unknown", "history --name etl -o json"} {
+			for _, line := range []string{"job show " + app, "why " + app, "job list --state unknown", "job list --all --name etl -o json"} {
 				wantUnknown(line, s.run(strings.Fields(line)...))
 			}
-			for _, path := range []string{"/apps/" + app, "/v1/apps/" + app, "/v1/why/" + app} {
+			for _, path := range []string{"/jobs/" + app, "/v1/jobs/" + app, "/v1/jobs/" + app + "/why"} {
 				wantUnknown(path, s.httpGet(m, path))
 			}
-			if got := s.run("history", "--state", "finished"); strings.Contains(got, app) {
+			if got := s.run("job", "list", "--state", "finished"); strings.Contains(got, app) {
 				t.Errorf("the finished jobs include %s:\n%s", app, got)
 			}
 			s.want("wait "+app, cmdutil.ExitFault, "UNKNOWN")

@@ -118,15 +118,15 @@ func (s *simCLI) wantSafeRun(args ...string) {
 func (s *simCLI) wantSafeViews(m *testcluster.Master, ids []string) {
 	s.t.Helper()
 	time.Sleep(6 * time.Second)
-	commands := strings.Split("status,workers,apps --all,queue,queues,history,usage,usage --by job,audit,token list", ",")
-	pages := strings.Fields("/ /workers /apps /queue /queues /history /metrics /json/ /v1/cluster /v1/apps /v1/drivers /v1/workers")
-	pages = append(pages, "/workers/"+string(s.c.Worker(0).ID()), "/apps?q="+url.QueryEscape(subtle), "/v1/apps/"+url.PathEscape(hostile))
+	commands := strings.Split("status,status -o wide,worker list,worker list -o wide,"+
+		"job list --all,job list --all -o wide,job list --state waiting,"+
+		"queue list,usage,usage --by job,operator audit,operator audit -o wide,operator token list", ",")
+	pages := strings.Fields("/ /workers /masters /jobs /jobs?state=all /jobs?state=waiting /queues /usage /usage?by=job /users /secrets " +
+		"/metrics /json/ /v1/cluster /v1/jobs /v1/jobs?all=true /v1/workers")
+	pages = append(pages, "/workers/"+string(s.c.Worker(0).ID()), "/jobs?name="+url.QueryEscape(subtle), "/v1/jobs/"+url.PathEscape(hostile))
 	for _, id := range ids {
-		command, page := "app ", "/apps/"
-		if model.IsDriver(model.JobID(id)) {
-			command, page = "driver status ", "/drivers/"
-		}
-		commands, pages = append(commands, command+id, "why "+id), append(pages, "/apps/"+id, "/v1"+page+id, "/v1/why/"+id)
+		commands = append(commands, "job show "+id, "job show -o wide "+id, "why "+id)
+		pages = append(pages, "/jobs/"+id, "/v1/jobs/"+id, "/v1/jobs/"+id+"/why")
 	}
 	for _, line := range commands {
 		wantSafe(s.t, "hearth "+line, s.run(strings.Fields(line)...)+s.run(strings.Fields(line+" -o json")...))
@@ -148,20 +148,22 @@ func TestSimHostileText_ReachesNoView(t *testing.T) {
 		c.StartWorkerOn("w1", workerd.Config{Cores: 8, MemoryMiB: 8192})
 		ids := submitHostile(t, c)
 		for _, text := range []string{hostile, subtle} {
-			for _, line := range []string{"app", "why", "kill", "logs", "drain", "queues set", "queues set q --users", "token create --role viewer --name"} {
+			for _, line := range []string{
+				"job show", "why", "kill", "logs", "worker drain", "queue set", "queue set q --users", "operator token create --role viewer --user",
+			} {
 				s.wantSafeRun(append(strings.Fields(line), text)...)
 			}
 			s.wantSafeRun("settings", "set", "user."+text+".cores=1")
 			c.Client().KillJob(t.Context(), model.JobID(text), "") // an audited denial
 		}
 		s.wantSafeViews(m, ids)
-		s.run("drain", string(c.Worker(0).ID()), "--reason", hostile)
+		s.run("worker", "drain", string(c.Worker(0).ID()), "--reason", hostile)
 		for _, id := range ids {
 			s.wantSafeRun("kill", id, "--reason", hostile)
 			s.wantSafeRun("wait", id)
 		}
 		s.wantSafeViews(m, ids)
-		if got, want := runJSON[api.JobView](s, "app", ids[0]).Reason, `x\u009b2J\u202e\x1b[2J`; !strings.Contains(got, want) {
+		if got, want := runJSON[api.JobView](s, "job", "show", ids[0]).Reason, `x\u009b2J\u202e\x1b[2J`; !strings.Contains(got, want) {
 			t.Errorf("got reason %q, want %q in it", got, want)
 		}
 	})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -76,11 +76,9 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		id, ways := string(driver), waysToName(driver, first, "etl")
 
 		for n, job := range ways {
-			s.want("app "+job, 0, id+"  etl.py (etl)  RUNNING", "of 2 allocated cores", "of 192m memory", string(first)+"/0")
-			s.want("why "+job, 0, id+"  etl.py  RUNNING")
-			s.want("driver status "+job, 0, id, "the driver's own process", "of 1 allocated core,", "the whole job", "of 2 allocated cores")
+			s.want("job show "+job, 0, id+"  etl.py (etl)  RUNNING", "of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
+			s.want("why "+job, 0, "Job "+id+" (etl.py) is RUNNING")
 			s.want("wait --timeout 1s "+job, cmdutil.ExitTimeout)
-			s.want("driver wait --timeout 1s "+job, cmdutil.ExitTimeout)
 			executor, target := fmt.Sprintf("%s/%d", first, n), fmt.Sprintf("%s/%d", job, n)
 			if !strings.HasPrefix(job, "app-") {
 				s.want("kill "+target, cmdutil.ExitUsage, "is an attempt", "`hearth kill "+executor+"`", "`hearth kill "+id+"`")
@@ -89,7 +87,7 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 			s.want("kill "+target, 0, "stopping "+executor)
 			time.Sleep(5 * time.Second) // for the replacement
 		}
-		jobs := runJSON[app.AppsView](s, "apps").Apps
+		jobs := runJSON[api.JobsResponse](s, "job", "list").Jobs
 		if len(jobs) != 1 || jobs[0].Kind != model.KindDriver || jobs[0].Allocated.Cores != 2 || jobs[0].Running != 1 {
 			t.Errorf("got %+v, want one job with a driver and an executor", jobs)
 		}
@@ -99,29 +97,28 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		var totals []int64
 		for _, phase := range []string{"ended", "evicted"} {
 			for _, job := range ways {
-				s.want("app "+job, 0, id+"  etl.py (etl)  KILLED", "1 attempt\n", "peak size   2 executors, 3 cores, 256 MiB")
-				s.want("why "+job, 0, id+"  etl.py  KILLED")
-				s.want("driver status "+job, 0, id, "application "+string(first), "the whole job")
+				s.want("job show "+job, 0, id+"  etl.py (etl)  KILLED", "1 attempt\n", "peak size   2 executors, 3 cores, 256m")
+				s.want("why "+job, 0, "Job "+id+" (etl.py) was KILLED")
+				s.want("job show "+job, 0, id, "application "+string(first), "the driver's own process")
 				s.want("wait "+job, cmdutil.ExitKilled, id)
-				s.want("driver wait "+job, cmdutil.ExitKilled, id)
 				s.want("kill "+job, 0, id+" (already KILLED)")
 			}
-			job, status := runJSON[api.JobView](s, "app", id), runJSON[app.DriverStatusView](s, "driver", "status", id)
+			job := runJSON[api.JobView](s, "job", "show", id)
 			if job.Evicted != (phase == "evicted") || job.EndedExecutors[model.CauseKill] != len(ways)+1 {
 				t.Errorf("%s: got evicted %t and exits %v", phase, job.Evicted, job.EndedExecutors)
 			}
-			if diff := cmp.Diff([]model.JobID{first}, status.Apps); diff != "" || status.Job.CoreMs != job.CoreMs || job.CoreMs <= status.CoreMs {
-				t.Errorf("%s: the job has %d core-ms, and driver status says %+v", phase, job.CoreMs, status)
+			if diff := cmp.Diff([]model.JobID{first}, job.ClusterDriver.Apps); diff != "" || job.CoreMs <= job.ClusterDriver.CoreMs {
+				t.Errorf("%s: the job has %d core-ms, and its driver is %+v", phase, job.CoreMs, job.ClusterDriver)
 			}
 			totals = append(totals, job.CoreMs)
 			for _, name := range []string{"etl.py", "etl"} {
-				rows := runJSON[api.HistoryView](s, "history", "--name", name, "--state", "killed").Records
-				if len(rows) != 1 || rows[0].ID != id || rows[0].AppName != "etl" || rows[0].CoreMs != job.CoreMs {
-					t.Errorf("%s: history --name %s has %+v, want the job", phase, name, rows)
+				rows := runJSON[api.JobsResponse](s, "job", "list", "--all", "--name", name, "--state", "killed").Jobs
+				if len(rows) != 1 || rows[0].ID != driver || rows[0].AppName != "etl" || rows[0].CoreMs != job.CoreMs {
+					t.Errorf("%s: job list --name %s has %+v, want the job", phase, name, rows)
 				}
 			}
 			if phase == "ended" {
-				if jobs := runJSON[app.AppsView](s, "apps", "--all").Apps; len(jobs) != 1 {
+				if jobs := runJSON[api.JobsResponse](s, "job", "list", "--all").Jobs; len(jobs) != 1 {
 					t.Errorf("got %+v, want one job", jobs)
 				}
 				s.evictTerminated(client.UserName())
@@ -143,7 +140,7 @@ func TestSimJob_KillStopsASupervisedDriver(t *testing.T) {
 			s.want("wait --timeout 1m "+string(own), cmdutil.ExitKilled)
 		}
 		time.Sleep(time.Minute)
-		if jobs := runJSON[app.AppsView](s, "apps").Apps; len(jobs) != 0 {
+		if jobs := runJSON[api.JobsResponse](s, "job", "list").Jobs; len(jobs) != 0 {
 			t.Errorf("got %+v, want no active job", jobs)
 		}
 	})
@@ -161,16 +158,16 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		failed, etl := submit(quickJob(), "broken", "fail", "3"), submit(quickJob(), "etl", "sleep", "forever")
 		web := submit(testcluster.Sleepers("", 1), "web", "sleep", "forever")
 		s.want("wait --timeout 1m broken", 3)
-		rows := runJSON[api.HistoryView](s, "history", "--state", "failed").Records
-		if len(rows) != 1 || rows[0].ID != failed || rows[0].Driver != driver {
+		rows := runJSON[api.JobsResponse](s, "job", "list", "--all", "--state", "failed").Jobs
+		if len(rows) != 1 || string(rows[0].ID) != failed || rows[0].Driver != driver {
 			t.Errorf("got the history %+v, want the failed batch job with its driver", rows)
 		}
 		s.c.Running(model.JobID(web), 1, 10*time.Second)
-		jobs := runJSON[app.AppsView](s, "apps").Apps
+		jobs := runJSON[api.JobsResponse](s, "job", "list").Jobs
 		if len(jobs) != 3 || jobs[0].Allocated.Cores != 1 || len(jobs[0].ClusterDriver.Apps) != 0 {
 			t.Errorf("got %+v, want the driver on its own, a batch job and a service", jobs)
 		}
-		s.want("app web", 0, web+"  web  RUNNING", string(driver))
+		s.want("job show web", 0, web+"  web  RUNNING", string(driver))
 		s.want("usage --by job", 0, string(driver), etl, web)
 		s.want("kill --wait etl", 0, "killed "+etl)
 
@@ -180,7 +177,7 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		inside.want("wait --timeout 1m step", cmdutil.ExitKilled)
 		inside.want("logs --follow --timeout 1m step", 1, "output of "+step+"/0") // simulated processes have no log
 
-		s.want("app scheduler", 0, "scheduler  RUNNING")
+		s.want("job show scheduler", 0, "scheduler  RUNNING")
 		s.want("kill scheduler", 0)
 		s.want("wait --timeout 1m web", cmdutil.ExitKilled)
 	})
@@ -191,20 +188,22 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 		driver := s.startDriver("etl.py", 5, "brittle", "*", "20")
 		first := s.registerFor(driver, 1, "etl", 99)
 		second := s.registerFor(driver, 1, "etl", 99)
-		s.want("why "+string(driver), 0, "NEVER_FITS", "application "+string(first))
-		if list := runJSON[api.WaitingView](s, "queue").Waiting; len(list) != 1 || list[0].ID != string(driver) || list[0].Wanted != 2 {
+		s.want("why -o wide "+string(driver), 0, "can never get the executors", "Application "+string(first))
+		if list := runJSON[api.JobsResponse](s, "job", "list", "--state", "waiting").Jobs; len(list) != 1 || list[0].ID != driver || list[0].Target != 2 {
 			t.Errorf("got the queue %+v, want one job that wants two executors", list)
 		}
 		for attempt := 2; attempt <= 5; attempt++ {
 			s.awaitAttempt(driver, attempt)
-			if got := runJSON[app.AppsView](s, "apps").Apps[0].Crashing; got != (attempt > 3) {
+			if got := runJSON[api.JobsResponse](s, "job", "list").Jobs[0].Crashing; got != (attempt > 3) {
 				t.Errorf("attempt %d: got crashing %t", attempt, got)
 			}
 			s.want("wait --timeout 1s "+string(first), cmdutil.ExitTimeout)
 		}
-		s.want("why "+string(first), 0, "CRASHING", "last in attempt 4")
-		if rows := runJSON[api.HistoryView](s, "history").Records; len(rows) != 0 {
-			t.Errorf("the history has %+v of an active job", rows)
+		s.want("why -o wide "+string(first), 0, "keeps crashing, last in attempt 4")
+		s.want("job list", 0, " CRASHING ")
+		s.match("job list --state crashing --all", 0, `\A.*\n`+string(driver)+` .* CRASHING .*\n\z`)
+		if rows := runJSON[api.JobsResponse](s, "job", "list", "--all").Jobs; len(rows) != 1 || rows[0].Terminal {
+			t.Errorf("got %+v, want only the active job, and none of its terminated applications", rows)
 		}
 
 		const cause = "executor 0 failed: exit code 52"
@@ -214,16 +213,15 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 		if job.ClusterDriver != nil || job.State != model.JobFinished {
 			t.Errorf("got %+v, want a finished job without a driver", job)
 		}
-		s.want("driver status "+string(job.ID), cmdutil.ExitUsage, "use hearth app")
 		for range 2 {
-			job := runJSON[api.JobView](s, "app", string(second))
+			job := runJSON[api.JobView](s, "job", "show", string(second))
 			if diff := cmp.Diff([]model.JobID{first, second, last}, job.ClusterDriver.Apps); diff != "" {
 				t.Errorf("applications (-want +got):\n%s", diff)
 			}
 			if job.Crashing || job.State != model.JobFailed || strings.Count(job.Reason, cause) != 1 {
 				t.Errorf("got %s (%s) with crashing %t, want a failure with %q", job.State, job.Reason, job.Crashing, cause)
 			}
-			s.want("history --state failed", 0, cause)
+			s.want("job list --state failed -o wide", 0, cause)
 			if !job.Evicted {
 				s.evictTerminated(client.UserName())
 			}
@@ -251,17 +249,18 @@ func TestSimJob_NameIsTheCallersOwn(t *testing.T) {
 		old := submit(ann, "etl")
 		x.want("kill etl", cmdutil.ExitUnknownJob, "none of yours has this name", "--user") // an operator
 		ann.want("kill etl", 0, "killed "+old)
-		ann.want("app etl", 0, old+"  etl  KILLED")
+		ann.want("job show etl", 0, old+"  etl  KILLED")
 
 		active := submit(ann, "etl")
 		ann.want("why etl", 0, active)
 		other := submit(ann, "etl")
-		ann.want("kill etl", cmdutil.ExitUsage, "matches 2 jobs", active+" (WAITING, submitted 20", other)
+		ann.want("why etl", 0, other)
+		ann.want("kill etl", cmdutil.ExitUsage, "matches 2 active jobs", active+" (WAITING, submitted 20", other)
 		ann.want("kill "+active+" "+other, 0)
-		ann.want("wait etl", cmdutil.ExitUsage, "matches 3 jobs", old+" (KILLED")
+		ann.want("wait etl", cmdutil.ExitKilled, "etl is "+other)
 
 		submit(ann, bobs)
-		ann.want("app "+bobs, 0, bobs+"  etl  WAITING")
+		ann.want("job show "+bobs, 0, bobs+"  etl  WAITING")
 		for _, name := range []string{"app", "a", "d", "driver", "a/b"} {
 			id := submit(ann, name)
 			if name != "a/b" {
@@ -284,16 +283,93 @@ func (s *simCLI) runWithArgs(args ...string) string {
 	return out.String()
 }
 
-func TestDriverCommands_NameTheirReplacement(t *testing.T) {
-	for line, want := range map[string]string{
-		"drivers":               "use `hearth apps`",
-		"drivers --all":         "use `hearth apps`",
-		"driver list -o json":   "use `hearth apps`",
-		"driver kill driver-1":  "use `hearth kill`",
-		"driver kill-all --yes": "use `hearth kill --all-drivers`",
-	} {
-		if code, _, stderr := runLine(t, strings.Fields(line)...); code != cmdutil.ExitUsage || !strings.Contains(stderr, want) {
-			t.Errorf("hearth %s: got exit code %d and %q, want %q", line, code, stderr, want)
+func TestSimJob_NameMeansTheLatestRun(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		const submit = "submit --private-dir --name etl -- "
+		s.printedID(submit + "sleep forever")
+		latest := s.printedID(submit + "fail 7")
+		s.want("wait etl", 7, "etl is "+latest+", submitted ")
+		s.want("why etl", 0, "Job "+latest+" (etl) has FAILED")
+		s.want("job show etl", 0, latest+"  etl  FAILED")
+		s.want("job show etl --submission", 0, "etl is "+latest, "fail 7")
+		s.want("logs etl", 1, "etl is "+latest) // simulated processes have no log
+
+		awaited := s.printedID(submit + "sleep 20")
+		submitted := make(chan string)
+		time.AfterFunc(5*time.Second, func() { submitted <- s.printedID(submit + "fail 7") })
+		if job := runJSON[api.JobView](s, "wait", "etl"); string(job.ID) != awaited {
+			t.Errorf("the wait has moved from %s to %s", awaited, job.ID)
 		}
-	}
+		<-submitted
+	})
+}
+
+func TestSimJob_JSONIsAlwaysTheJob(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		for _, line := range []string{
+			"submit -o json --deploy-mode cluster --name etl --wait -- sleep 1",
+			"wait -o json etl", "job show -o json etl", "spark submit -o json --status etl", "rerun -o json --detach etl",
+		} {
+			var job api.JobView
+			if err := json.Unmarshal([]byte(s.match(line, 0)), &job); err != nil || job.Kind != model.KindDriver || job.ClusterDriver == nil {
+				t.Errorf("%s: got %+v, %v; want a job with its driver", line, job, err)
+			}
+		}
+	})
+}
+
+func TestSimJobList_FiltersAndSaysWhatItOmits(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		if out := s.match("job list", 0, "no active jobs; add --all"); out != "" {
+			t.Errorf("an empty list printed %q on stdout", out)
+		}
+		failed := s.match("submit --private-dir --name broken --wait -- fail 7", 7)
+		executors := s.printedID("submit --detach --cores 64 --name large -- true")
+		driver := s.printedID("submit --detach --cores 64 --deploy-mode cluster --name large -- true")
+
+		s.match("job list", 0, `\AID NAME USER STATE CORES AGE REASON\n`+executors+` large \S+ WAITING 0 \d+s no worker has 64 cores\n`+driver+` .*\n\z`)
+		s.match("job list --state Failed", 0, "^"+failed+" broken .* FAILED .*exit code 7")
+		s.match("job list --since 1d -o csv", 0, "^version,id,name,", failed+",broken,")
+		s.match("job list --all --limit 2", 0, "showing the first 2 jobs, and more match")
+		s.match("job list --name broken", 0, "no active jobs match")
+		s.match("job list --state crashing", 0, "no jobs match")
+		s.match("job list --state crashed", cmdutil.ExitUsage, "must be one of WAITING, .*, CRASHING")
+		s.match("kill broken", cmdutil.ExitFailed, `\Ahearth: cannot kill `+failed+`: it is already FAILED\n\z`)
+		s.match("job list --limit -1", cmdutil.ExitUsage, "must not be negative")
+
+		waiting := runJSON[api.JobsResponse](s, "job", "list", "--state", "waiting").Jobs
+		if len(waiting) != 2 || waiting[0].Wait.Position != 1 || waiting[1].Wait.Position != 2 {
+			t.Fatalf("got %+v, want two jobs in scheduling order", waiting)
+		}
+		s.match("job list --state waiting --limit 1", 0, "^"+string(waiting[0].ID), "showing the first 1 job,")
+		s.match("status", 0, executors+` large .* no worker has 64 cores`)
+
+		// Like a Spark shell with dynamic allocation, this job is WAITING but asks for nothing.
+		idle, err := s.c.Client().SubmitJob(t.Context(), model.JobSpec{
+			Name: "shell", Kind: model.KindService, Executors: 1, Profile: model.Profile{Cores: 64, MemoryMiB: 64},
+			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
+		})
+		if err == nil {
+			err = s.c.Client().SetTargets(t.Context(), api.SetTargetsRequest{App: idle.Job, Token: idle.Token, Totals: map[int]int{0: 0}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.match("job list --state waiting", 0, `cores\n`+string(idle.Job)+` shell \S+ WAITING 0 \d+s -\n\z`)
+		s.c.Kill(idle.Job) // the cluster's final check expects a service to have its executors
+	})
+}
+
+func TestSimSubmit_SaysHowToStopWaiting(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		const queued = "the job stays queued if you press Ctrl-C; --detach skips this wait"
+		for flag, hint := range map[string]string{"": queued, "--follow": queued, "--kill-on-interrupt": "Ctrl-C kills the job; --detach"} {
+			s.expect("submit --cores 500 --timeout 5s "+flag+" -- sleep 600", cmdutil.ExitTimeout,
+				"WAITING for 2s: it cannot start on this cluster as it is: .*\nhearth: "+hint)
+		}
+	})
 }

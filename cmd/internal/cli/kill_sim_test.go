@@ -45,11 +45,11 @@ func TestSimKill_WaitReturnsAfterTheLastExit(t *testing.T) {
 		for _, kind := range []model.Kind{model.KindDriver, model.KindService} {
 			id := s.deploySlow(kind, "stream")
 			s.want("kill stream", 0, "stopping "+id)
-			if job := runJSON[api.JobView](s, "app", id); job.Stopping != 1 {
+			if job := runJSON[api.JobView](s, "job", "show", id); job.Stopping != 1 {
 				t.Errorf("%s has %d stopping processes, want 1", id, job.Stopping)
 			}
 			s.want("kill --wait --timeout 1s stream", cmdutil.ExitTimeout, "may still run")
-			s.want("kill --wait stream", 0, "killed "+id)
+			s.want("kill --wait --timeout 1d stream", 0, "killed "+id)
 			s.wantNoProcess()
 
 			id = s.deploySlow(kind, "stream")
@@ -57,9 +57,6 @@ func TestSimKill_WaitReturnsAfterTheLastExit(t *testing.T) {
 			s.want("kill --wait --yes --user "+client.UserName(), 0)
 			s.wantNoProcess()
 		}
-		s.deploySlow(model.KindDriver, "stream")
-		s.want("kill --wait --yes --all-drivers", 0, "killed all drivers")
-		s.wantNoProcess()
 
 		finished := string(s.c.Submit(quickJob()))
 		s.want("wait "+finished, 0)
@@ -78,10 +75,11 @@ func TestSimKill_NameMeansTheReplacement(t *testing.T) {
 		for _, kinds := range [][2]model.Kind{{model.KindDriver, model.KindService}, {model.KindService, model.KindDriver}} {
 			old, next := s.deploySlow(kinds[0], "stream"), s.deploySlow(kinds[1], "stream")
 			waits := "waits for " + old + " to exit, which it replaces"
-			s.want("app stream", 0, next+"  stream  WAITING", waits)
-			s.want("why stream", 0, next, "REPLACING", waits, "ENDING")
-			s.want("queue", 0, next, "REPLACING")
-			if job := runJSON[api.JobView](s, "app", "stream"); !job.Replacing || len(job.Replaces) != 1 || string(job.Replaces[0]) != old {
+			s.want("job show -o wide stream", 0, next+"  stream  WAITING", waits)
+			s.want("why -o wide stream", 0, next, waits)
+			s.want("why -o json stream", 0, "REPLACING", "ENDING")
+			s.want("job list --state waiting -o json", 0, next, "REPLACING")
+			if job := runJSON[api.JobView](s, "job", "show", "stream"); !job.Replacing || len(job.Replaces) != 1 || string(job.Replaces[0]) != old {
 				t.Errorf("got replacing %t and replaces %v, want %s", job.Replacing, job.Replaces, old)
 			}
 			s.want("kill stream", 0, "killed "+next)
@@ -99,6 +97,6 @@ func TestSimJob_NameMayEndInANumber(t *testing.T) {
 		s.want("logs etl/0", 1, "stdout of "+id+"/0") // simulated processes have no log
 		s.want("logs etl/0/0/stderr", 1, "stderr of "+id+"/0")
 		s.want("kill etl/0", 0, "stopping "+id+";")
-		s.want("app etl", 0, parent+"  etl  RUNNING")
+		s.want("job show etl", 0, parent+"  etl  RUNNING")
 	})
 }

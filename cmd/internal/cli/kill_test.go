@@ -81,14 +81,3 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 		})
 	}
 }
-
-func TestKillAllDrivers_RequiresConfirmation(t *testing.T) {
-	code, _, stderr := runLine(t, "kill", "--all-drivers", "--masters", "127.0.0.1:1", "--timeout", "1ms")
-	if code != cmdutil.ExitUsage || stderr != "hearth: kill --all-drivers: cannot prompt for confirmation without a terminal; pass --yes\n" {
-		t.Errorf("without --yes: exit code %d, %q", code, stderr)
-	}
-	code, _, stderr = runLine(t, "kill", "--all-drivers", "--yes", "--masters", "127.0.0.1:1", "--timeout", "1ms")
-	if code != cmdutil.ExitNoLeader {
-		t.Errorf("with --yes and no cluster: exit code %d, %q", code, stderr)
-	}
-}

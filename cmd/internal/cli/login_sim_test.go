@@ -34,21 +34,21 @@ func TestSimLogin_FromFirstUseToExpiry(t *testing.T) {
 		dir := ca.Issue(t, tlsconf.RoleMaster, "admin", time.Hour)
 		operator, ann := newSimCLI(t, c, m), newSimCLI(t, c, m)
 		operator.s.Env, ann.s.Env = []string{config.EnvTLSDir + "=" + dir}, []string{"HOME=" + t.TempDir()}
-		token := operator.run("token", "create", "--role", "submitter", "--name", "ann", "--expires", "100s")
+		token := operator.run("operator", "token", "create", "--role", "submitter", "--user", "ann", "--expires", "100s")
 		login := func(input, flags string, code int, want string) {
 			t.Helper()
 			ann.s.In = strings.NewReader(input)
 			ann.want("login --timeout 1s "+flags, code, want)
 		}
-		own := "--ca-file " + testca.Files(dir).CAFile
-		foreign := "--ca-file " + testca.Files(testca.New(t).Issue(t, tlsconf.RoleClient, "x", time.Hour)).CAFile
-		login(token, "", cmdutil.ExitUsage, "--ca-file are required")
+		own := "--tls-ca-file " + testca.Files(dir).CAFile
+		foreign := "--tls-ca-file " + testca.Files(testca.New(t).Issue(t, tlsconf.RoleClient, "x", time.Hour)).CAFile
+		login(token, "", cmdutil.ExitUsage, "--tls-ca-file are required")
 		login("", own, cmdutil.ExitUsage, "no token given")
 		login("", own+" "+token, cmdutil.ExitUsage, "can see a token on the command line")
 		login(token, foreign, cmdutil.ExitNoLeader, "unknown authority")
-		ann.want("apps", cmdutil.ExitRejected, "the server uses TLS: run `hearth login")
+		ann.want("job list", cmdutil.ExitRejected, "the server uses TLS: run `hearth login")
 		login(token, own, 0, "logged in")
-		ann.want("token list", cmdutil.ExitRejected, "ann has the role submitter")
+		ann.want("operator token list", cmdutil.ExitRejected, "ann has the role submitter")
 
 		transport := &http.Transport{
 			DisableKeepAlives: true, TLSClientConfig: tlsconf.ForHost(testca.Load(t, dir).Client(), c.Addr(m.Host)),
@@ -59,8 +59,8 @@ func TestSimLogin_FromFirstUseToExpiry(t *testing.T) {
 			var text strings.Builder
 			streams := ann.s
 			streams.Out, streams.Err = io.Discard, &text
-			execute(t.Context(), []string{"apps"}, streams)
-			text.WriteString(operator.run("token", "list"))
+			execute(t.Context(), []string{"job", "list"}, streams)
+			text.WriteString(operator.run("operator", "token", "list"))
 			jar, _ := cookiejar.New(nil)
 			browser := http.Client{Transport: transport, Jar: jar}
 			resp, err := browser.PostForm("https://"+m.HTTPAddr()+"/login", url.Values{"token": {token}})
@@ -79,9 +79,9 @@ func TestSimLogin_FromFirstUseToExpiry(t *testing.T) {
 		time.Sleep(80 * time.Second)
 		wantWarnings(1)
 		time.Sleep(30 * time.Second)
-		ann.want("apps", cmdutil.ExitRejected, "has expired")
-		login(operator.run("token", "create", "--role", "viewer", "--name", "ann"), "", 0, "logged in")
+		ann.want("job list", cmdutil.ExitRejected, "has expired")
+		login(operator.run("operator", "token", "create", "--role", "viewer", "--user", "ann"), "", 0, "logged in")
 		login(token, "", cmdutil.ExitRejected, "has expired")
-		ann.want("apps", 0) // the failure kept the login
+		ann.want("job list", 0) // the failure kept the login
 	})
 }

@@ -81,11 +81,15 @@ func unknownSubcommand(cmd *cobra.Command) error {
 func Tree(s cmdutil.Streams) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "hearth",
-		Short: "A highly available cluster manager",
-		Long: `Hearth schedules applications on a cluster of machines. The masters replicate
-their state with Raft, so applications keep running when a master fails.
+		Short: "Run Apache Spark and batch jobs on your own machines",
+		Long: `Hearth runs Apache Spark and other batch jobs on your own machines. It shares them
+fairly between users, and jobs keep running when a master fails.
 
-To get started, run "hearth demo". To install a cluster, see "hearth cluster".`,
+To try it, run "hearth demo". To install a cluster, see "hearth cluster".`,
+		Example: `  hearth spark submit --follow etl.py   # run a PySpark job and print its output
+  hearth job list                       # what runs or waits; add --all for past jobs
+  hearth why etl.py                     # why that job waits or has failed
+  hearth logs --tail 20 etl.py          # the end of its output`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       cmdutil.BuildVersion().String(),
@@ -99,7 +103,7 @@ To get started, run "hearth demo". To install a cluster, see "hearth cluster".`,
 	root.SetErr(s.Err)
 	root.SetVersionTemplate("{{.Version}}\n")
 	cmdutil.UseFlagGroups(root)
-	root.SetFlagErrorFunc(commandUsage)
+	root.SetFlagErrorFunc(usageError)
 	addCommands(root, s)
 	root.SetHelpCommand(newHelp(root))
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
@@ -117,23 +121,22 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 		root.AddCommand(cmds...)
 	}
 	worker := daemon.NewWorker(s)
-	worker.AddCommand(operator.NewDrain(s), operator.NewUndrain(s))
+	worker.AddCommand(operator.NewWorkerList(s), operator.NewDrain(s), operator.NewUndrain(s))
+	tools := operator.NewOperator(s)
+	tools.AddCommand(dev.NewSimulate(s))
+	run := app.NewRun(s)
+	runUsageError := run.FlagErrorFunc() // it has an exit code of its own
+	run.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return runUsageError(cmd, suggestFlag(cmd, err)) })
 
-	group("start", "Start a cluster:",
-		dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker)
-	group("run", "Run applications:",
-		app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewSchedule(s),
-		app.NewRerun(s), app.NewWait(s), app.NewKill(s))
-	group("inspect", "Inspect applications:",
-		app.NewApps(s), app.NewApp(s), app.NewHistory(s), app.NewUsage(s),
-		app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
-	group("operate", "Operate a cluster:",
-		operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
-		operator.NewQueues(s), operator.NewSettings(s), operator.NewWebhook(s), operator.NewOperator(s),
-		dev.NewSimulate(s))
-	group("secure", "Secure a cluster:",
-		operator.NewCA(s), operator.NewToken(s), operator.NewSecret(s), operator.NewAudit(s),
-		operator.NewUser(s), operator.NewGroup(s), operator.NewLogin(s), operator.NewLogout(s))
+	group("everyday", "Everyday commands:",
+		app.NewSpark(s), app.NewSubmit(s), app.NewJob(s), app.NewLogs(s), app.NewWhy(s), app.NewKill(s),
+		operator.NewStatus(s), operator.NewLogin(s))
+	group("jobs", "More commands for your jobs:",
+		app.NewWait(s), app.NewRerun(s), app.NewSchedule(s), operator.NewSecret(s), run, app.NewUsage(s),
+		operator.NewLogout(s))
+	group("operate", "Run a cluster:",
+		dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker, operator.NewQueue(s),
+		operator.NewUser(s), operator.NewGroup(s), operator.NewSettings(s), operator.NewWebhook(s), tools)
 	root.AddCommand(newVersion(s), daemon.NewSupervisor(s), daemon.NewExecutor(s))
 }
 
@@ -148,28 +151,11 @@ func newHelp(root *cobra.Command) *cobra.Command {
 				return cmdutil.CommandUsage(root, err)
 			}
 			if len(rest) > 0 {
-				return cmdutil.CommandUsage(cmd, fmt.Errorf("unknown command %q", strings.Join(rest, " ")))
+				return unknownCommand(cmd, rest)
 			}
 			return cmd.Help()
 		},
 	}
-}
-
-// commandUsage is cmdutil.CommandUsage. For a subcommand that users of drivers may expect, it names the real one.
-func commandUsage(cmd *cobra.Command, err error) error {
-	instead := map[string]string{
-		"hearth drivers":         "hearth apps",
-		"hearth driver list":     "hearth apps",
-		"hearth driver ls":       "hearth apps",
-		"hearth driver kill":     "hearth kill",
-		"hearth driver kill-all": "hearth kill --all-drivers",
-		"hearth driver logs":     "hearth logs",
-	}
-	word := cmd.Flags().Arg(0)
-	if command, ok := instead[cmd.CommandPath()+" "+word]; ok {
-		err = fmt.Errorf("unknown command %q: use `%s`", word, command)
-	}
-	return cmdutil.CommandUsage(cmd, err)
 }
 
 // usageArgs turns argument errors of cmd and its subcommands into usage errors.
@@ -183,7 +169,7 @@ func usageArgs(cmd *cobra.Command) {
 			if !c.HasSubCommands() && strings.HasPrefix(err.Error(), "unknown command") { // from cobra.NoArgs
 				err = fmt.Errorf("unexpected argument %q", args[0])
 			}
-			return commandUsage(c, err)
+			return usageError(c, err)
 		}
 	}
 	if cmd.Run == nil && cmd.RunE == nil { // cobra validates arguments only for runnable commands
@@ -201,9 +187,6 @@ func newVersion(s cmdutil.Streams) *cobra.Command {
 		Short: "Print version information",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if err := out.Validate(); err != nil {
-				return err
-			}
 			v := cmdutil.BuildVersion()
 			return out.Print(s.Out, v, func(w io.Writer) error {
 				_, err := fmt.Fprintln(w, v)

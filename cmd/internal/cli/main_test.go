@@ -72,7 +72,7 @@ func TestTree_CommandsHaveHelp(t *testing.T) {
 func TestHelp_ExitsZero(t *testing.T) {
 	for _, command := range []string{
 		"master", "worker", "demo", "run", "submit", "wait", "status",
-		"apps", "app", "workers", "logs", "kill", "settings", "operator", "version", "supervisor", "executor",
+		"job", "queue", "logs", "kill", "settings", "operator", "version", "supervisor", "executor",
 	} {
 		code, stdout, stderr := runLine(t, command, "--help")
 		if code != cmdutil.ExitOK || !strings.Contains(stdout, "Usage:") || stderr != "" {

@@ -12,11 +12,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
-	"github.com/hearthd/hearth/web"
 )
 
 // Together, the labels of these drivers exceed the largest response if a list has them twice.
@@ -25,7 +23,7 @@ func TestSimPages_LongLabelsBreakNoCommand(t *testing.T) {
 	const drivers = 1050
 	runTeam(t, 1, func(t *testing.T, x team) {
 		bob := x.invite("add bob")
-		submit := []string{"driver", "submit", "--detach"}
+		submit := []string{"submit", "--deploy-mode", "cluster", "--detach"}
 		for i := range model.MaxLabels - 2 {
 			submit = append(submit, "--require", fmt.Sprintf("l%0255d=%0256d", i, i))
 		}
@@ -35,18 +33,18 @@ func TestSimPages_LongLabelsBreakNoCommand(t *testing.T) {
 				t.Fatalf("submit: exit code %d", code)
 			}
 		}
-		x.want("status", 0, "and 950 more active jobs")
-		if got := len(runJSON[app.AppsView](x.simCLI, "apps").Apps); got != drivers {
-			t.Errorf("apps lists %d jobs, want %d", got, drivers)
+		x.want("status", 0, "and 1040 more (hearth job list)")
+		if got := len(runJSON[api.JobsResponse](x.simCLI, "job", "list").Jobs); got != drivers {
+			t.Errorf("job list has %d jobs, want %d", got, drivers)
 		}
-		waiting := runJSON[api.WaitingView](x.simCLI, "queue").Waiting
-		if len(waiting) != drivers || waiting[drivers-1].Position != drivers {
-			t.Errorf("queue lists %d jobs, want %d in order", len(waiting), drivers)
+		waiting := runJSON[api.JobsResponse](x.simCLI, "job", "list", "--state", "waiting").Jobs
+		if len(waiting) != drivers || waiting[drivers-1].Wait.Position != drivers {
+			t.Errorf("job list --state waiting has %d jobs, want %d in order", len(waiting), drivers)
 		}
 		x.invite("add ann")
 		x.want("user remove bob --yes", 0, "removed bob")
-		if got := len(runJSON[api.HistoryView](x.simCLI, "history", "--limit", "0").Records); got != drivers {
-			t.Errorf("history lists %d jobs, want %d", got, drivers)
+		if got := len(runJSON[api.JobsResponse](x.simCLI, "job", "list", "--all", "--limit", "0").Jobs); got != drivers {
+			t.Errorf("job list --all has %d jobs, want %d", got, drivers)
 		}
 	})
 }
@@ -65,11 +63,11 @@ func TestSimPages_HTTP(t *testing.T) {
 		}
 		var got []string
 		for token, more := "", true; more; more = token != "" {
-			var page web.AppsView
-			if err := json.Unmarshal([]byte(s.httpGet(m, "/v1/apps?page_size=2&state=waiting&page_token="+url.QueryEscape(token))), &page); err != nil {
+			var page api.JobsResponse
+			if err := json.Unmarshal([]byte(s.httpGet(m, "/v1/jobs?page_size=2&state=waiting&page_token="+url.QueryEscape(token))), &page); err != nil {
 				t.Fatal(err)
 			}
-			for _, job := range page.Apps {
+			for _, job := range page.Jobs {
 				got = append(got, string(job.ID))
 			}
 			token = page.NextPageToken
@@ -78,11 +76,10 @@ func TestSimPages_HTTP(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		for path, hasNext := range map[string]bool{
-			"/v1/drivers?page_size=2": true, "/v1/queue?page_size=2": true, "/v1/drivers?page_size=3": false,
-			"/v1/apps?page_size=1&user=other": false, "/v1/drivers?page_size=1&user=other": false,
-			"/v1/apps?page_size=1&state=running": false, "/v1/drivers?page_size=1&state=running": false,
+			"/v1/jobs?page_size=2": true, "/v1/jobs?page_size=2&state=waiting": true, "/v1/jobs?page_size=3": false,
+			"/v1/jobs?page_size=1&user=other": false, "/v1/jobs?page_size=1&state=running": false,
 		} {
-			var page web.AppsView
+			var page api.JobsResponse
 			if err := json.Unmarshal([]byte(s.httpGet(m, path)), &page); err != nil || (page.NextPageToken != "") != hasNext {
 				t.Errorf("%s: got the token %q and %v, want a next page: %t", path, page.NextPageToken, err, hasNext)
 			}

@@ -41,24 +41,30 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 		c.StartMasters(1)
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
 		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
-		s.run("queues", "set", "etl", "--weight", "3", "--max-memory", "2g", "--preemptible=false")
-		s.run("queues", "set", "etl", "--priority", "-1", "--max-cores", "2")
-		s.expect("queues set etl --weight 0 --priority 9", cmdutil.ExitUsage, "weight 0: must be between")
+		s.run("queue", "set", "etl", "--weight", "3", "--max-memory", "2g", "--preemptible=false")
+		s.run("queue", "set", "etl", "--priority", "-1", "--max-cores", "2")
+		s.expect("queue set etl --weight 0 --priority 9", cmdutil.ExitUsage, "weight 0: must be between")
 		spec := testcluster.Sleepers("load", 2)
 		spec.Queue = "etl"
 		app := c.Submit(spec)
 		c.Running(app, 2, 10*time.Second)
-		s.expect("queues", cmdutil.ExitOK, "capacity: 4 cores, 8g",
-			"FAIR ALLOCATED USED WAITING", "^etl 3 -1 2 cores, 2g 50% 50% 2 cores, .* false anyone$", `^ \S+ - - - 50% 50% 2 cores`)
+		s.expect("queue list -o wide", cmdutil.ExitOK, "capacity: 4 cores, 8g",
+			"FAIR ALLOCATED USED WAITING", "^etl 3 -1 2 cores, 2g 50% 50% 2 cores, .* no anyone$", `^ \S+ - - - 50% 50% 2 cores`)
 
-		s.expect("queues delete etl", cmdutil.ExitFailed, "queue etl still has active work", string(app))
+		s.expect("queue delete etl", cmdutil.ExitFailed, "queue etl still has active work", string(app))
 		c.Kill(app)
-		s.expect("queues delete etl", cmdutil.ExitOK, "deleted queue etl")
-		s.expect("queues delete etl", cmdutil.ExitUsage, "no such queue")
-		s.expect("audit", cmdutil.ExitOK, "queue.etl.weight=3", "queue.etl.exists=false")
+		s.expect("queue delete etl", cmdutil.ExitOK, "deleted queue etl")
+		s.expect("queue delete etl", cmdutil.ExitUsage, "no such queue")
+		s.expect("operator audit -o wide", cmdutil.ExitOK, "queue.etl.weight=3", "queue.etl.exists=false")
 
 		s.run("settings", "set", "user_memory=1g", "user.alice.max_cores=8")
 		s.expect("settings get", cmdutil.ExitOK, "^user.alice.max_cores 8$", "^policy fifo$")
+		s.expect("settings set policy fair", cmdutil.ExitOK, "^set policy$")
+		s.expect("settings set policy user_cores=1", cmdutil.ExitUsage, "NAME=VALUE")
+		s.expect("settings get policy", cmdutil.ExitOK, `\Afair\n\z`)
+		s.expect("settings get -o csv", cmdutil.ExitOK, `\Aname,value$`, "^policy,fair$", "^user.alice.max_cores,8$")
+		s.expect("settings get policy -o csv", cmdutil.ExitOK, `\Aname,value\npolicy,fair\n\z`)
+		s.expect("settings get polcy", cmdutil.ExitFailed, "lists them all")
 		want := operator.UserLimitView{Name: "alice", MaxCores: 8, MaxMemoryMiB: 1024}
 		if got := runJSON[operator.SettingsView](s, "settings", "get").Users; len(got) != 1 || got[0] != want {
 			t.Errorf("users = %+v, want %+v", got, want)
@@ -66,21 +72,56 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 	})
 }
 
+func TestSimQueues_ExplainWeightsUnderFIFO(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		const note = "`hearth settings set policy=fair`"
+		s.expect("queue set etl --weight 3", cmdutil.ExitOK, note)
+		s.expect("queue set etl --priority 1", cmdutil.ExitOK, `\Aset queue etl\n\z`)
+		s.expect("queue list", cmdutil.ExitOK, note)
+		s.run("settings", "set", "policy=fair")
+		s.expect("queue set etl --weight 2", cmdutil.ExitOK, `\Aset queue etl\n\z`)
+		s.expect("queue list", cmdutil.ExitOK, `^etl 2 .*\n\z`)
+	})
+}
+
 func TestSimQueues_RefusalsReachTheSubmitter(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(1)
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
-		s.run("queues", "set", "adhoc")
-		s.expect("queues set default --users someone-else", cmdutil.ExitOK, "warning: without access tokens")
-		for _, line := range []string{"submit -- true", "driver submit -- true"} {
+		s.run("queue", "set", "adhoc", "--users", "ann,bob", "--users", "carl")
+		s.expect("queue list -o wide", cmdutil.ExitOK, "^adhoc .* ann,bob,carl$")
+		s.run("queue", "set", "adhoc", "--users=")
+		s.expect("queue set default --users someone-else", cmdutil.ExitOK, "warning: without access tokens")
+		for _, line := range []string{"submit -- true", "submit --deploy-mode cluster -- true"} {
 			s.expect(line, cmdutil.ExitRejected, "may not submit to queue default", "queues: adhoc")
 		}
 		time.Sleep(time.Minute) // denials are audited in batches
-		s.expect("audit", cmdutil.ExitOK, "submit job.*"+string(model.AuditRefused))
+		s.expect("operator audit -o wide", cmdutil.ExitOK, "submit job.*"+string(model.AuditRefused))
 
-		s.expect("queues delete default", cmdutil.ExitOK, "reset queue default")
+		s.expect("queue delete default", cmdutil.ExitOK, "reset queue default")
 		s.run("settings", "set", "user_waiting=1")
 		s.expect("submit --detach -- true", cmdutil.ExitOK)
 		s.expect("submit -- true", cmdutil.ExitUsage, "the limit is user_waiting=1")
+	})
+}
+
+func TestSimListings_SayWhenEmptyAndHaveCSV(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		for line, hint := range map[string]string{
+			"worker list": "hearth worker", "user list": "hearth user add", "group list": "hearth group add", "secret list": "hearth secret set",
+			"webhook list": "hearth webhook set", "operator token list": "token create", "operator audit --job etl": "takes a full ID",
+		} {
+			s.expect(line, cmdutil.ExitOK, `\Ahearth: no [a-z ]+; .*`+hint+`.*\n\z`)
+			if out := s.run(strings.Fields(line)...); out != "" {
+				t.Errorf("hearth %s: got %q on stdout, want nothing", line, out)
+			}
+			s.expect(line+" -o csv", cmdutil.ExitOK, `\A[a-z_]+(,[a-z_.]+)+\n\z`)
+		}
+		s.expect("queue list -o csv", cmdutil.ExitOK, "^name,weight,", "^default,1,")
+		s.expect("operator raft list -o csv", cmdutil.ExitOK, "^id,name,role,", ",leader,")
 	})
 }

@@ -60,11 +60,7 @@ func writeCommand(b *strings.Builder, cmd *cobra.Command, common *pflag.FlagSet)
 	}
 	path := cmd.CommandPath()
 	fmt.Fprintf(b, "\n### %s\n\n%s.\n", path, cmd.Short)
-	switch path {
-	case "hearth completion":
-		return
-	case "hearth worker drain", "hearth worker undrain":
-		fmt.Fprintf(b, "Same as `hearth %s`.\n", cmd.Name())
+	if path == "hearth completion" {
 		return
 	}
 	sections := []string{cmd.Long}

@@ -25,7 +25,7 @@ func TestSimReplay_ReadsRealHistory(t *testing.T) {
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "sleep", "10"))
 		c.Kill(s.submit("unplaced", model.Profile{Cores: 99, MemoryMiB: 1}, model.KindBatch, "sleep", "forever"))
 		s.want("wait "+app, 0)
-		s.want("driver wait "+driver, 0)
+		s.want("wait "+driver, 0)
 
 		path := filepath.Join(t.TempDir(), "history.json")
 		for _, tt := range []struct {
@@ -44,13 +44,13 @@ func TestSimReplay_ReadsRealHistory(t *testing.T) {
 			{"0", "--workers 1x4 --load 80", cmdutil.ExitUsage, `such as 0.8`},
 			{"0", "--workers 1x4 --set speed=1", cmdutil.ExitUsage, `unknown setting "speed"`},
 		} {
-			if err := os.WriteFile(path, []byte(s.run("history", "--limit", tt.limit, "-o", "json")), 0o600); err != nil {
+			if err := os.WriteFile(path, []byte(s.run("job", "list", "--all", "--limit", tt.limit, "-o", "json")), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			var out bytes.Buffer
 			streams := s.s
 			streams.Out, streams.Err = &out, &out
-			code := execute(t.Context(), append([]string{"simulate", path}, strings.Fields(tt.flags)...), streams)
+			code := execute(t.Context(), append([]string{"operator", "simulate", path}, strings.Fields(tt.flags)...), streams)
 			if code != tt.code || !regexp.MustCompile(tt.want).Match(out.Bytes()) {
 				t.Errorf("%s: got exit code %d, want %d and %q:\n%s", tt.flags, code, tt.code, tt.want, &out)
 			}

@@ -101,15 +101,15 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		ann.want("wait "+withSecret, 0)
 		x.evictApps()
 
-		if v := runJSON[api.JobView](ann, "app", etl); !v.Evicted || !v.Rerunnable {
+		if v := runJSON[api.JobView](ann, "job", "show", etl); !v.Evicted || !v.Rerunnable {
 			t.Errorf("got %+v, want an evicted job that is rerunnable", v)
 		}
-		ann.want("app "+etl, 0, "hearth rerun "+etl)
-		ann.want("app etl --submission", 0, "fail 7", "DAY=monday", "PASSWORD=*")
-		if v := runJSON[api.SubmissionView](olga, "app", withSecret, "--submission"); v.Secrets["DB"] != "db" {
+		ann.want("job show "+etl, 0, "hearth rerun "+etl)
+		ann.want("job show etl --submission", 0, "fail 7", "DAY=monday", "PASSWORD=*")
+		if v := runJSON[api.SubmissionView](olga, "job", "show", withSecret, "--submission"); v.Secrets["DB"] != "db" {
 			t.Errorf("got %+v, want the name of the secret", v)
 		}
-		gus.want("app --submission "+etl, cmdutil.ExitRejected, "only the owner")
+		gus.want("job show --submission "+etl, cmdutil.ExitRejected, "only the owner")
 		bob.want("rerun "+etl, cmdutil.ExitRejected, "ask ann")
 		gus.want("rerun "+etl, cmdutil.ExitRejected, "ask ann")
 		olga.want("rerun --wait "+etl, 7)
@@ -117,7 +117,7 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		if v := runJSON[api.JobView](olga, "rerun", etl); v.User != "ann" || string(v.ID) == etl {
 			t.Errorf("got %+v, want a new job of ann", v)
 		}
-		x.want("audit", 0, "rerun "+etl)
+		x.want("operator audit -o wide", 0, "rerun "+etl)
 
 		time.Sleep(teamUploadRetention + time.Minute)
 		ann.want("rerun train", cmdutil.ExitFailed, `"model.bin"`, "submit the job again")

@@ -62,7 +62,7 @@ func TestSubmit_RejectsBadRecurringFlags(t *testing.T) {
 		"--name n --schedule @daily --follow":                 "hearth schedule run NAME --wait",
 		"--name n --notify https://example.org/hook":          "webhook",
 	} {
-		for _, command := range []string{"submit", "submit --deploy-mode cluster", "driver submit", "spark submit"} {
+		for _, command := range []string{"submit", "submit --deploy-mode cluster", "spark submit"} {
 			code, _, stderr := runLine(t, withCron(command+" "+flags+" file:/app.py")...)
 			if code != cmdutil.ExitUsage || !strings.Contains(stderr, want) {
 				t.Errorf("%s %s: got exit code %d and %q, want %q", command, flags, code, stderr, want)
@@ -75,7 +75,7 @@ func TestSubmit_RejectsBadRecurringFlags(t *testing.T) {
 }
 
 func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
-	for _, command := range []string{"submit --private-dir", "driver submit"} {
+	for _, command := range []string{"submit --private-dir", "submit --deploy-mode cluster"} {
 		t.Run(command, func(t *testing.T) {
 			runJobs(t, func(t *testing.T, s *simCLI) {
 				submit := command + " --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin -- "
@@ -84,7 +84,7 @@ func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
 				if name != "nightly" {
 					t.Errorf("got %q on stdout, want only the name", name)
 				}
-				s.match("why nightly", 0, "nightly SCHEDULED", `next due \w{3} \S+ 02:00`)
+				s.match("why nightly", 0, "Schedule nightly has no run", `next due \w{3} \S+ 02:00`)
 				s.match("logs nightly", cmdutil.ExitUnknownJob, `schedule "nightly" has no run`)
 				s.match("schedule show nightly", 0, "It has not run yet")
 				s.match("schedule show nightly --submission", 0, "^command fail 7")
@@ -93,18 +93,18 @@ func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
 				s.match("schedule pause nightly", 0, "paused schedule nightly$")
 				s.match(submit+"sleep 1", 0, "updated schedule nightly", "it is paused")
 				finished := s.match("schedule run nightly --wait", 0)
-				s.match("schedule list", 0, `^nightly \S+ 0 2 \* \* \* \(Europe/Berlin\) paused FINISHED F\. -$`)
-				s.match("schedule show nightly", 0, finished+` FINISHED .*\n.*`+failed+" FAILED .*7")
-				s.match("why nightly", 0, finished+" nightly FINISHED", "is paused")
-				s.match("app nightly", 0, "^"+finished, `^due \S+\+01:00$`, "hearth schedule show nightly")
-				s.match("history", 0, " DUE REASON$", "^"+failed+` .* \S+\+01:00 .*7`)
+				s.match("schedule list", 0, `^nightly \S+ 0 2 \* \* \* \(Europe/Berlin\) paused FINISHED F\.$`)
+				s.match("schedule show nightly -o wide", 0, finished+` FINISHED .*\n.*`+failed+" FAILED .*7")
+				s.match("why nightly", 0, finished+` \(nightly\) has FINISHED`, "is paused")
+				s.match("job show nightly", 0, "^"+finished, `^due \S+\+01:00$`, "hearth schedule show nightly")
+				s.match("job list --all -o wide", 0, " DUE ", "^"+failed+` .* \S+\+01:00 .*7`)
 				s.match("schedule resume nightly", 0, `next due \w{3} \S+ 02:00 \+01:00`)
 
 				s.match(command+" --name nightly --schedule *~*~*~*~* -o json -- sleep forever", 0, `"updated": true`, `"time_zone": "UTC"`)
 				time.Sleep(3*time.Minute + 10*time.Second)
-				s.match("schedule list", 0, ` SKIPPED F\.AS `)
-				s.match("schedule show nightly", 0, `\+00:00 and \d later - SKIPPED - - .*still active`, `\+00:00 \S+ ACTIVE \S+ \dm`)
-				s.match("why nightly", 0, "nightly RUNNING", "SKIPPED: .*still active")
+				s.match("schedule list", 0, ` SKIPPED F\.AS$`)
+				s.match("schedule show nightly -o wide", 0, `\+00:00 and \d later - SKIPPED - - .*still active`, `\+00:00 \S+ ACTIVE \S+ \dm`)
+				s.match("why -o wide nightly", 0, `\(nightly\) is RUNNING`, "SKIPPED: .*still active")
 				s.match("schedule run nightly", cmdutil.ExitFailed, "active run")
 				s.match("schedule pause nightly", 0, "its active run continues")
 				s.match("kill nightly", 0, "schedule nightly stays")
@@ -120,18 +120,18 @@ func TestSimSchedule_WarnsAtSubmission(t *testing.T) {
 	runJobs(t, func(_ *testing.T, s *simCLI) {
 		const submit, blocked = "submit --private-dir --name n --schedule @daily ", "warning: its runs cannot start .*"
 		s.match(submit+"--memory 1t -- true", 0, blocked+"the largest worker offers 4 GiB")
-		s.match("schedule list", 0, "^n .*the largest worker offers 4 GiB")
-		s.match("status", 0, "SCHEDULE_FAILING .*its next run cannot start")
-		s.match("driver submit --name n --schedule @daily --cores 5 -- true", 0, blocked+"5 cores per driver")
+		s.match("schedule list -o wide", 0, "^n .*the largest worker offers 4 GiB")
+		s.match("status -o wide", 0, "SCHEDULE_FAILING .*its next run cannot start")
+		s.match("submit --deploy-mode cluster --name n --schedule @daily --cores 5 -- true", 0, blocked+"5 cores per driver")
 		s.match(submit+"--require zone=b -- true", 0, blocked+"zone=b")
 		s.match(submit+"--executors 3 --min-executors 3 --cores 2 -- true", 0, blocked+"gang needs 3")
 		s.match(submit+"--max-runtime 23h59m55s -- true", 0, "warning: a run that hangs .* kill grace of 10s")
 		s.match(submit+"-- etl "+time.Now().AddDate(0, 0, -1).Format("20060102"), 0, "warning: every run gets the date")
 
 		s.match(submit+"--cores 2 -- true", 0, `\Ahearth: updated`)
-		s.match("schedule list", 0, "^n .* -$")
+		s.match("schedule list -o wide", 0, "^n .* -$")
 		s.match("settings set user_cores=1", 0)
-		s.match("schedule list", 0, "^n .*user_cores for user")
+		s.match("schedule list -o wide", 0, "^n .*user_cores for user")
 	})
 }
 
@@ -142,22 +142,22 @@ func TestSimSchedule_OneOffJobDoesNotHideAFailure(t *testing.T) {
 		for range api.MaxListedRuns {
 			s.match("submit --private-dir --name nightly --wait -- sleep 1", 0)
 		}
-		s.match("schedule list", 0, ` FAILED F `)
-		s.match("status", 0, "SCHEDULE_FAILING .*"+failed)
+		s.match("schedule list", 0, ` FAILED F$`)
+		s.match("status -o wide", 0, "SCHEDULE_FAILING .*"+failed)
 		again := s.match("rerun --wait nightly", 7) // not the one-off job
-		s.match("schedule show nightly", 0, `\+09:00 \(by hand\) `+again+" FAILED")
+		s.match("schedule show nightly -o wide", 0, `\+09:00 \(by hand\) `+again+" FAILED")
 	})
 }
 
 func TestSubmit_RejectsARetryDelayWithoutEffect(t *testing.T) {
 	for line, want := range map[string]string{
-		"submit --retry-delay 1m":                                    "add --retries",
-		"submit --retries 1 --retry-delay soon":                      "--retry-delay: ",
-		"submit --retries 1 --retry-delay 1h --max-runtime 1h":       "no retry could start",
-		"submit --service --retry-delay 1m":                          "only for jobs and supervised drivers",
-		"driver submit --retry-delay 1m":                             "add --supervise",
-		"spark submit --retry-delay 1m":                              "add --supervise",
-		"spark submit --supervise --max-failures 1 --retry-delay 1m": "raise --max-failures",
+		"submit --retry-delay 1m":                               "add --retries",
+		"submit --retries 1 --retry-delay soon":                 `"--retry-delay" flag: must be a duration`,
+		"submit --retries 1 --retry-delay 1h --max-runtime 1h":  "no retry could start",
+		"submit --service --retry-delay 1m":                     "only for batch jobs and supervised drivers",
+		"submit --deploy-mode cluster --retry-delay 1m":         "add --supervise",
+		"spark submit --retry-delay 1m":                         "add --supervise",
+		"spark submit --supervise --retries 0 --retry-delay 1m": "raise --retries",
 	} {
 		code, _, stderr := runLine(t, strings.Fields(line+" file:/app.py")...)
 		if code != cmdutil.ExitUsage || !strings.Contains(stderr, want) {
@@ -170,7 +170,7 @@ func TestSimSchedule_PausesBetweenTries(t *testing.T) {
 	for _, command := range []string{
 		"submit --private-dir --retries 2",
 		"submit --private-dir --retries 2 --executors 2 --min-executors 2",
-		"driver submit --supervise --max-failures 3",
+		"submit --deploy-mode cluster --retries 2",
 	} {
 		t.Run(command, func(t *testing.T) {
 			runJobs(t, func(t *testing.T, s *simCLI) {
@@ -187,8 +187,8 @@ func TestSimSchedule_PausesBetweenTries(t *testing.T) {
 				takes(command+" --name once --retry-delay 2m --wait -- fail 7", 4*time.Minute)
 				s.match("rerun --detach once", 0)
 				time.Sleep(time.Minute)
-				s.match("why once", 0, `waits for its next try in \S+ \(at \S+Z\).*7`)
-				s.match("app once", 0, "^retry delay 2m0s$")
+				s.match("why -o wide once", 0, `waits for its next try in \S+ \(at \S+Z\).*7`)
+				s.match("job show once", 0, "^retry delay 2m$")
 			})
 		})
 	}
@@ -196,7 +196,7 @@ func TestSimSchedule_PausesBetweenTries(t *testing.T) {
 
 func TestSimSchedule_UpdateNamesTheRunThatKeepsRestarting(t *testing.T) {
 	runJobs(t, func(t *testing.T, s *simCLI) {
-		const submit = "driver submit --name nightly --supervise --schedule @yearly "
+		const submit = "submit --deploy-mode cluster --name nightly --supervise --schedule @yearly "
 		s.match(submit+"-- fail 7", 0)
 		broken := s.match("schedule run nightly --detach", 0)
 		time.Sleep(time.Minute)
@@ -213,14 +213,14 @@ func TestSimSchedule_OtherUsers(t *testing.T) {
 		ann, bob := x.invite("add ann"), x.invite("add bob")
 		ann.s.In = strings.NewReader("hunter2")
 		ann.want("secret set db", 0)
-		ann.match("driver submit --name etl --schedule @yearly --secret DB=db -- private-program", 0)
-		stream := ann.match("driver submit --detach --name clicks --supervise --secret DB=db -- sleep forever", 0)
+		ann.match("submit --deploy-mode cluster --name etl --schedule @yearly --secret DB=db -- private-program", 0)
+		stream := ann.match("submit --deploy-mode cluster --detach --name clicks --supervise --secret DB=db -- sleep forever", 0)
 		ann.match("secret delete db", 0, "schedule etl needs db", stream+`\) needs db`, "^deleted secret db")
 		time.Sleep(time.Second) // for the standby
-		ann.match("status", 0, `SCHEDULE_FAILING .*etl.*its next run cannot start`)
-		ann.match("schedule list", 0, `^etl ann .*secret "db" for DB`)
-		ann.match("why etl", 0, `secret "db" for DB`)
-		ann.match("schedule show etl", 0, `^problem the secret "db" for DB .*hearth secret set db`)
+		ann.match("status -o wide", 0, `SCHEDULE_FAILING .*etl.*its next run cannot start`)
+		ann.match("schedule list -o wide", 0, `^etl ann .*secret "db" for DB`)
+		ann.match("why -o wide etl", 0, `secret "db" for DB`)
+		ann.match("schedule show etl -o wide", 0, `^problem the secret "db" for DB .*hearth secret set db`)
 		ann.match("schedule show etl --submission", 0, "private-program")
 		bob.match("schedule show etl --user ann", 0, "@yearly")
 		bob.match("schedule show etl --user ann --submission", cmdutil.ExitRejected)
@@ -252,7 +252,7 @@ func TestSimSchedule_NamesCannotInjectShellCommands(t *testing.T) {
 			}
 		}
 		id := bob.match(`schedule run --detach etl\'";id;#`, 0)
-		x.match("app "+id, 0, "hearth schedule show NAME --user bob$")
+		x.match("job show "+id, 0, "hearth schedule show NAME --user bob$")
 		x.match("kill "+id, 0, "`hearth schedule pause NAME --user bob`")
 	})
 }
@@ -277,8 +277,8 @@ func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 		first := s.match(deploy, 0, "nothing is replaced")
 		second := s.match(deploy, 0, "stopping "+first+"; .* starts once")
 		s.match("spark submit --detach --name clicks --supervise "+script, cmdutil.ExitFailed, second+".*--replace")
-		s.match("app "+second, 0, "^replaces "+first, "^notify oncall$")
-		s.match("app "+first, 0, string(model.JobKilled))
+		s.match("job show "+second, 0, "^replaces "+first, "^notify oncall$")
+		s.match("job show "+first, 0, string(model.JobKilled))
 
 		defaults := filepath.Join(t.TempDir(), "defaults.conf")
 		if err := os.WriteFile(defaults, []byte("spark.app.name team\n"), 0o600); err != nil {
@@ -309,14 +309,14 @@ func TestSimSubmit_RefusesSecondCopyOfNamedJob(t *testing.T) {
 	runTeam(t, 1, func(_ *testing.T, x team) {
 		ann, bob := x.invite("add ann"), x.invite("add bob")
 		for name, command := range map[string]string{
-			"web": "submit --service --private-dir", "clicks": "driver submit --supervise", "views": "submit --deploy-mode cluster --supervise",
+			"web": "submit --service --private-dir", "clicks": "submit --deploy-mode cluster --supervise",
 		} {
 			unnamed := command + " --detach -- sleep forever"
 			named := command + " --detach --name " + name + " -- sleep forever"
 			bob.match(named, 0)
 			first := ann.match(named, 0)
 			ann.match(named, cmdutil.ExitFailed, first+".*--replace.*another --name")
-			ann.match("driver submit --detach --name "+name+" -- sleep forever", 0)
+			ann.match("submit --deploy-mode cluster --detach --name "+name+" -- sleep forever", 0)
 			ann.match(named, cmdutil.ExitFailed, first)
 			ann.match("kill "+first, 0)
 			ann.match(named, 0)
@@ -336,12 +336,12 @@ func TestSimSubmit_NotesWhatNewVersionDrops(t *testing.T) {
 		const flags = " --notify data --max-runtime 4h --secret DB=db --supervise"
 		dropped := []string{"no longer has --notify data$", "no longer has --max-runtime 4h", "no longer has --secret DB=db$", "no longer has --supervise$"}
 
-		ann.match("driver submit --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin"+flags+" -- true", 0)
-		ann.match("driver submit --name nightly --schedule 0~3~*~*~* -- true", 0, append(dropped,
+		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin"+flags+" -- true", 0)
+		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* -- true", 0, append(dropped,
 			"now has --time-zone UTC instead of Europe/Berlin$", `now has --schedule .0 3 \* \* \*. instead of .0 2 `)...)
-		ann.match("driver submit --name nightly --schedule 0~3~*~*~* -- false", 0, `schedule run nightly.\nnightly$`) // no note
+		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* -- false", 0, `schedule run nightly.\nnightly$`) // no note
 
-		ann.match("driver submit --detach --name clicks --replace"+flags+" -- sleep forever", 0)
-		ann.match("driver submit --detach --name clicks --replace -- sleep forever", 0, dropped...)
+		ann.match("submit --deploy-mode cluster --detach --name clicks --replace"+flags+" -- sleep forever", 0)
+		ann.match("submit --deploy-mode cluster --detach --name clicks --replace -- sleep forever", 0, dropped...)
 	})
 }

@@ -26,38 +26,34 @@ var jsonOutputs = []struct {
 	command string
 	view    any
 }{
-	{"app", api.JobView{}},
-	{"app --submission", api.SubmissionView{}},
-	{"apps", app.AppsView{}},
-	{"audit", operator.AuditView{}},
-	{"audit -f, for each line", api.AuditView{}},
-	{"ca show", operator.CAView{}},
+	{"job show, rerun, schedule run, spark submit, submit, wait", api.JobView{}},
+	{"job show --submission", api.SubmissionView{}},
+	{"job list", api.JobsResponse{}},
+	{"operator audit", operator.AuditView{}},
+	{"operator audit -f, for each line", api.AuditView{}},
+	{"operator ca show", operator.CAView{}},
 	{"demo --keep --no-job", demo.Cluster{}},
-	{"drain, undrain", operator.DrainedView{}},
+	{"worker drain, worker undrain", operator.DrainedView{}},
 	{"spark connect list", api.ConnectServersView{}},
-	{"driver status", app.DriverStatusView{}},
-	{"driver submit, driver wait", api.DriverView{}},
-	{"history", api.HistoryView{}},
-	{"cluster remove, kill, operator raft transfer, operator raft leave, queues set, queues delete", cmdutil.DoneView{}},
+	{"cluster remove, kill, operator raft transfer, operator raft leave, queue set, queue delete", cmdutil.DoneView{}},
 	{"operator gossip keys", operator.GossipKeysView{}},
 	{"operator gossip members", operator.GossipView{}},
 	{"operator raft list", operator.RaftView{}},
 	{"operator snapshot inspect", operator.SnapshotView{}},
 	{"operator recover", operator.RecoverView{}},
-	{"queue", api.WaitingView{}},
-	{"queues", api.QueuesView{}},
+	{"queue list", api.QueuesView{}},
 	{"schedule list", api.SchedulesView{}},
 	{"schedule show", api.ScheduleView{}},
 	{"schedule pause, schedule resume, schedule delete", cmdutil.DoneView{}},
-	{"submit, driver submit, spark submit, with --schedule", app.ScheduledView{}},
+	{"submit, spark submit, with --schedule", app.ScheduledView{}},
 	{"settings get", operator.SettingsView{}},
+	{"settings get NAME", operator.SettingView{}},
 	{"settings set", operator.SettingsSetView{}},
-	{"simulate", simulate.Result{}},
-	{"simulate --workers", simulate.Report{}},
+	{"operator simulate", simulate.Result{}},
+	{"operator simulate --workers", simulate.Report{}},
 	{"status", operator.StatusView{}},
-	{"submit, wait", api.JobView{}},
-	{"token create", operator.TokenCreatedView{}},
-	{"token list", operator.TokensView{}},
+	{"operator token create", operator.TokenCreatedView{}},
+	{"operator token list", operator.TokensView{}},
 	{"group list", operator.GroupsView{}},
 	{"secret list", operator.SecretsView{}},
 	{"usage", api.UsageView{}},
@@ -65,9 +61,9 @@ var jsonOutputs = []struct {
 	{"user list", operator.UsersView{}},
 	{"user remove", operator.RemovalView{}},
 	{"version", cmdutil.VersionView{}},
-	{"worker status, worker restart", admin.Status{}},
+	{"worker status, worker restart, worker drain --self", admin.Status{}},
 	{"why", api.Why{}},
-	{"workers", operator.WorkersView{}},
+	{"worker list", operator.WorkersView{}},
 }
 
 // Removing, renaming or retyping a field breaks scripts. Record new fields with -update.
@@ -173,7 +169,7 @@ func TestJSON_NoNulls(t *testing.T) {
 	}
 	var b strings.Builder
 	merged := api.JobView{ClusterDriver: &api.DriverView{ID: "driver-1"}}
-	if err := cmdutil.PrintJSON(&b, app.AppsView{Apps: []api.JobView{merged}}); err != nil || strings.Contains(b.String(), "null") {
+	if err := cmdutil.PrintJSON(&b, api.JobsResponse{Jobs: []api.JobView{merged}}); err != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("a list with a driver in it: %v\n%s", err, b.String())
 	}
 }

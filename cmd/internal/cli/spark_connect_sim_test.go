@@ -26,7 +26,7 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		wantServer := func(memoryMiB int64, properties ...string) {
 			t.Helper()
 			server := runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0]
-			d := runJSON[api.DriverView](s, "driver", "status", string(server.Driver))
+			d := runJSON[api.JobView](s, "job", "show", string(server.Driver)).ClusterDriver
 			if d.MemoryMiB != memoryMiB || !slices.Equal(server.Properties, properties) || c.View().CountActiveDrivers() != 1 {
 				t.Errorf("got %+v with %d MiB, want one driver with %d MiB and %q", server, d.MemoryMiB, memoryMiB, properties)
 			}
@@ -34,8 +34,9 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect stop", cmdutil.ExitOK, "no running")
 		s.want("spark connect restart --driver-memory 2g -c spark.a=1", cmdutil.ExitOK, "starting driver-")
 		s.want("spark connect stop", cmdutil.ExitOK, "stopping driver-")
-		s.want("spark connect list", cmdutil.ExitOK, "stopped", "spark.a=1 spark.driver.memory=2g")
+		s.want("spark connect list", cmdutil.ExitOK, "STOPPED", "spark.a=1 spark.driver.memory=2g")
 		s.want("spark connect start", cmdutil.ExitOK, "server is driver-")
+		s.want("spark connect list", cmdutil.ExitOK, " WAITING ")
 		started := runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Driver
 		s.want("spark connect start", cmdutil.ExitOK, "server is "+string(started))
 		wantServer(2048, "spark.a=1", "spark.driver.memory=2g")

@@ -40,7 +40,7 @@ func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
 			t.Errorf("got %s, want an error that names the replacement", got)
 		}
 		id := spark(m.SparkAddr(), "--detach --max-runtime 1h file:/app.py", cmdutil.ExitOK)
-		if v := runJSON[api.DriverView](s, "driver", "status", id); v.MaxRuntimeMs != time.Hour.Milliseconds() {
+		if v := runJSON[api.JobView](s, "job", "show", id); v.MaxRuntimeMs != time.Hour.Milliseconds() {
 			t.Errorf("got %+v, want a limit of 1h", v)
 		}
 		spark(m.SparkAddr(), "--kill "+id, cmdutil.ExitOK)

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/fsm"
@@ -71,11 +70,11 @@ func runJSON[T any](s *simCLI, args ...string) T {
 	return v
 }
 
-// record is one list entry. column is the zero-based table column of its state.
+// record is one list entry. column is the zero-based table column of its state, and shown is the word there.
 type record struct {
-	kind, id, state  string
-	column           int
-	active, terminal bool
+	kind, id, state, shown string
+	column                 int
+	active, terminal       bool
 }
 
 // rows counts the table rows that have r's ID and state, and all rows that have r's ID.
@@ -85,11 +84,14 @@ func rows(table string, r record) (right, all int) {
 		if strings.HasPrefix(line, "EXECUTOR ") { // it has more columns than a driver's attempts
 			r.column = slices.Index(cells, "STATE")
 		}
+		if strings.HasPrefix(line, "ID ") { // a table of jobs does not always have the same columns
+			r.column = slices.Index(cells, "STATE")
+		}
 		if len(cells) <= r.column || cells[0] != r.id {
 			continue
 		}
 		all++
-		if cells[r.column] == r.state {
+		if cells[r.column] == r.shown {
 			right++
 		}
 	}
@@ -131,7 +133,7 @@ func checkLists(active, every []record, activeTable, everyTable string) error {
 func appRecords(list []api.JobView) []record {
 	var out []record
 	for _, a := range list {
-		out = append(out, record{kindApp, string(a.ID), string(a.State), 3, a.Active, a.Terminal})
+		out = append(out, record{kindApp, string(a.ID), string(a.State), a.ShownState(), 3, a.Active, a.Terminal})
 	}
 	return out
 }
@@ -139,7 +141,7 @@ func appRecords(list []api.JobView) []record {
 // attemptRecords converts the executors of an application or the attempts of a driver.
 func attemptRecords(list []api.ExecutorView) (active, every []record) {
 	for _, e := range list {
-		r := record{kindExecutor, fmt.Sprint(e.ID), string(e.State), 1, e.Active, e.Terminal}
+		r := record{kindExecutor, fmt.Sprint(e.ID), string(e.State), e.ShownState(), 1, e.Active, e.Terminal}
 		every = append(every, r)
 		if r.active {
 			active = append(active, r)
@@ -168,38 +170,34 @@ func (s *simCLI) read() (found []record, err error) {
 		errs = append(errs, checkLists(active, every, activeTable, everyTable))
 		found = append(found, every...)
 	}
-	apps := runJSON[app.AppsView](s, "apps", "--all").Apps
-	note(appRecords(runJSON[app.AppsView](s, "apps").Apps), appRecords(apps), s.run("apps"), s.run("apps", "--all"))
+	apps := runJSON[api.JobsResponse](s, "job", "list", "--all").Jobs
+	note(appRecords(runJSON[api.JobsResponse](s, "job", "list").Jobs), appRecords(apps), s.run("job", "list"), s.run("job", "list", "--all"))
 	for _, a := range apps {
 		if s.over[string(a.ID)] {
 			continue
 		}
 		s.over[string(a.ID)] = a.Terminal && a.Cores == 0
-		job := runJSON[api.JobView](s, "app", string(a.ID))
-		processes, tables := job.Executors, []string{s.run("app", string(a.ID))}
+		job := runJSON[api.JobView](s, "job", "show", string(a.ID))
+		processes, table := job.Executors, s.run("job", "show", string(a.ID))
 		if d := job.ClusterDriver; d != nil {
-			status := s.run("driver", "status", string(d.ID))
-			processes, tables = d.Attempts, append(tables, status)
-			r := record{kindDriver, string(d.ID), string(d.State), 2, d.Active, d.Terminal}
-			if right, _ := rows(status, r); right != 1 || d.Active != a.Active || d.Terminal != a.Terminal {
-				errs = append(errs, fmt.Errorf("driver %s is %s, its job is %s, and its status is\n%s", d.ID, d.State, a.State, status))
+			processes = d.Attempts
+			if !strings.Contains(table, "\ndriver      "+string(d.State)+",") || d.Active != a.Active || d.Terminal != a.Terminal {
+				errs = append(errs, fmt.Errorf("driver %s is %s, its job is %s, and job show prints\n%s", d.ID, d.State, a.State, table))
 			}
-			found = append(found, r)
+			found = append(found, record{kind: kindDriver, id: string(d.ID), state: string(d.State)})
 		}
 		active, every := attemptRecords(processes)
-		for _, table := range tables {
-			note(active, every, withoutEnded(table, every), table)
-		}
+		note(active, every, withoutEnded(table, every), table)
 	}
-	// There is only one list of workers, which status also prints.
+	// There is only one list of workers.
 	var workers []record
-	for _, w := range runJSON[operator.WorkersView](s, "workers").Workers {
+	for _, w := range runJSON[operator.WorkersView](s, "worker", "list").Workers {
 		if gone := w.State == model.WorkerDead || w.State == model.WorkerLeft; w.Active == gone {
 			errs = append(errs, fmt.Errorf("worker %s is %s with active %t", w.ID, w.State, w.Active))
 		}
-		workers = append(workers, record{kindWorker, string(w.ID), string(w.State), 1, true, false})
+		workers = append(workers, record{kindWorker, string(w.ID), string(w.State), string(w.State), 1, true, false})
 	}
-	note(workers, workers, s.run("status"), s.run("workers"))
+	note(workers, workers, s.run("worker", "list"), s.run("worker", "list", "-o", "wide"))
 	return found, errors.Join(errs...)
 }
 
@@ -401,10 +399,10 @@ func words[S ~string](states []S) []string {
 // drainAndKill drains and undrains the only worker, then kills its application.
 func (s *simCLI) drainAndKill(w *testcluster.Worker, runs model.JobID) {
 	s.t.Helper()
-	s.run("drain", string(w.ID()))
+	s.run("worker", "drain", string(w.ID()))
 	s.worker(w.ID(), model.WorkerDraining)
 	s.executor(runs, model.ExecutorDecommissioning)
-	s.run("undrain", string(w.ID()))
+	s.run("worker", "undrain", string(w.ID()))
 	s.worker(w.ID(), model.WorkerAlive)
 	s.run("kill", string(runs))
 	s.executor(runs, model.ExecutorKilled)
@@ -431,7 +429,7 @@ func (s *simCLI) terminateApps(p model.Profile) {
 	}
 	s.app(unknown.Job, model.JobUnknown)
 	s.want("wait "+string(unknown.Job), model.ExitDriverLost, "UNKNOWN")
-	s.want("app "+string(unknown.Job), 0, "exit code   unknown")
+	s.want("job show "+string(unknown.Job), 0, "exit code   unknown")
 	hangs := s.submit("hangs", p, model.KindService, "undead", "20")
 	s.executor(hangs, model.ExecutorRunning)
 	s.run("kill", string(hangs))
@@ -463,7 +461,7 @@ func (s *simCLI) drivers() {
 // workers covers the remaining worker states, and the states caused by losing a worker.
 func (s *simCLI) workers(m *testcluster.Master, w1 *testcluster.Worker, waits model.JobID) {
 	s.t.Helper()
-	s.run("drain", string(w1.ID()))
+	s.run("worker", "drain", string(w1.ID()))
 	s.worker(w1.ID(), model.WorkerDrained)
 	s.restarting("worker-restarting", 30*time.Second)
 	s.worker("worker-restarting", model.WorkerRestarting)

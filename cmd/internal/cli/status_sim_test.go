@@ -19,20 +19,20 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(1)
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
-		s.expect("status", cmdutil.ExitOK, "^ NO_WORKERS: no worker is registered")
+		s.expect("status", cmdutil.ExitOK, `\AThe cluster cannot start jobs: there are no workers\.$`, "^- NO_WORKERS: no worker is registered")
 		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
 		c.Running(c.Submit(testcluster.Sleepers("calm", 1)), 1, 10*time.Second)
-		s.expect("status", cmdutil.ExitOK, "^nothing needs attention$")
+		s.expect("status", cmdutil.ExitOK, `\AThe cluster is healthy\.$`, "^Nothing needs attention", "^cores 4 1 3")
 
 		driver := s.submitDriver(true, 1, 64, "fail", "3")
 		crashing, huge := testcluster.Sleepers("crashing", 1), testcluster.Sleepers("huge", 1)
 		crashing.Command.Argv, huge.Profile.MemoryMiB = []string{"brittle", "*", "2"}, 1<<20
 		service, blocked := c.Submit(crashing), c.Submit(huge)
 		time.Sleep(25 * time.Second)
-		s.expect("status", cmdutil.ExitOK,
-			`^ JOB_CRASHING `+string(driver)+` .*: \d+ failures, next restart in \d+s\n .*exit.* 3`,
-			`^ JOB_CRASHING `+string(service)+` .*: \d+ failures, .*\n .*exit.* 1`,
-			`^ JOB_BLOCKED `+string(blocked)+` .*\n .*largest worker`)
+		s.expect("status -o wide", cmdutil.ExitOK, `\AThe cluster is healthy\.$`,
+			`^- JOB_CRASHING `+string(driver)+` .*: \d+ failures, next restart in \d+s\n .*exit.* 3`,
+			`^- JOB_CRASHING `+string(service)+` .*: \d+ failures, .*\n .*exit.* 1`,
+			`^- JOB_BLOCKED `+string(blocked)+` .*\n .*largest worker`)
 		backoff := func() int64 {
 			items := runJSON[operator.StatusView](s, "status").Attention
 			return items[slices.IndexFunc(items, func(item attention.Item) bool { return item.Subject == string(driver) })].RestartInMs

@@ -26,8 +26,8 @@ func (futureMaster) app(after uint64) api.JobView {
 	v := api.JobView{
 		ID: futureApp, Name: "job", State: "HIBERNATING", Active: true, StartedAt: "2026-11-30T12:00:00.000Z", ChangeIndex: 1,
 		Executors: []api.ExecutorView{
-			{App: futureApp, ID: 0, State: "DREAMING", Active: true},
-			{App: futureApp, ID: 1, State: "EVICTED", Terminal: true, ExitCode: 9},
+			{Job: futureApp, ID: 0, State: "DREAMING", Active: true},
+			{Job: futureApp, ID: 1, State: "EVICTED", Terminal: true, ExitCode: 9},
 		},
 	}
 	if after > 0 {
@@ -41,8 +41,12 @@ func (futureMaster) driver(after uint64) api.JobView {
 	if after > 0 {
 		v.State, v.Active, v.Terminal, v.ExitCode, v.Reason, v.ChangeIndex = "FLOWN", false, true, 7, "grown up", 2
 	}
+	state := model.JobState("HIBERNATING")
+	if v.Terminal {
+		state = "MIGRATED"
+	}
 	return api.JobView{
-		ID: v.ID, State: "HIBERNATING", Active: v.Active, Terminal: v.Terminal, Reason: v.Reason, ChangeIndex: v.ChangeIndex, ClusterDriver: &v,
+		ID: v.ID, State: state, Active: v.Active, Terminal: v.Terminal, Reason: v.Reason, ChangeIndex: v.ChangeIndex, ClusterDriver: &v,
 	}
 }
 
@@ -112,32 +116,27 @@ func TestCommands_UnknownStates(t *testing.T) {
 		{"wait", []string{"wait", string(futureApp)}, 42, nil, []string{"EVAPORATED: too warm"}},
 		{"submit and wait", []string{"submit", "--wait", "--", "true"}, 42, []string{string(futureApp)}, []string{"EVAPORATED: too warm"}},
 		{"submit", []string{"submit", "--", "true"}, 0, []string{string(futureApp)}, nil},
-		{"driver wait", []string{"driver", "wait", string(futureDriver)}, 7, nil, []string{"FLOWN: grown up"}},
-		{"apps", []string{"apps"}, 0, []string{"HIBERNATING"}, nil},
-		{"app", []string{"app", string(futureApp)}, 0, []string{"HIBERNATING", "DREAMING", "EVICTED", " 9 "}, nil},
+		{"job list", []string{"job", "list"}, 0, []string{"HIBERNATING"}, nil},
+		{"job show", []string{"job", "show", string(futureApp)}, 0, []string{"HIBERNATING", "DREAMING", "EVICTED", " 9\n"}, nil},
 		{
-			"app as JSON",
-			[]string{"app", string(futureApp), "-o", "json"},
+			"job show as JSON",
+			[]string{"job", "show", string(futureApp), "-o", "json"},
 			0,
 			[]string{`"state": "EVICTED",` + "\n      \"active\": false,\n      \"terminal\": true"},
 			nil,
 		},
-		{"app in cluster mode", []string{"app", string(futureDriver)}, 0, []string{"HIBERNATING", "MOULTING"}, nil},
-		{"wait in cluster mode", []string{"wait", string(futureDriver)}, 7, nil, []string{"FLOWN: grown up"}},
-		{"driver status", []string{"driver", "status", string(futureDriver)}, 0, []string{"MOULTING"}, nil},
-		{"drain empty worker", []string{"drain", "worker-empty", "--wait"}, 0, []string{"FALLOW"}, nil},
-		{"drain inactive worker", []string{"drain", "worker-gone", "--wait"}, 0, []string{"SOLD"}, nil},
-		{"drain busy worker", []string{"drain", "worker-busy", "--wait", "--timeout", "100ms"}, 124, nil, []string{"FADING with 1 executors"}},
+		{"job show in cluster mode", []string{"job", "show", string(futureDriver)}, 0, []string{"HIBERNATING", "MOULTING"}, nil},
+		{"wait in cluster mode", []string{"wait", string(futureDriver)}, 7, nil, []string{"MIGRATED: grown up"}},
+		{"drain empty worker", []string{"worker", "drain", "worker-empty", "--wait"}, 0, []string{"FALLOW"}, nil},
+		{"drain inactive worker", []string{"worker", "drain", "worker-gone", "--wait"}, 0, []string{"SOLD"}, nil},
+		{"drain busy worker", []string{"worker", "drain", "worker-busy", "--wait", "--timeout", "100ms"}, 124, nil, []string{"FADING with 1 executors"}},
 		{"kill active executor", []string{"kill", string(futureApp) + "/0"}, 0, nil, nil},
 		{"kill terminal executor", []string{"kill", string(futureApp) + "/1"}, 1, nil, []string{"EVICTED"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
-			args := append([]string{tc.args[0], "--masters", lis.Addr().String()}, tc.args[1:]...)
-			if tc.args[0] == "driver" {
-				args = append([]string{"driver", tc.args[1], "--masters", lis.Addr().String()}, tc.args[2:]...)
-			}
-			code := execute(t.Context(), args, cmdutil.Streams{In: strings.NewReader(""), Out: &out, Err: &errs, Env: []string{"HOME=/nonexistent"}})
+			env := []string{"HOME=/nonexistent", "HEARTH_MASTERS=" + lis.Addr().String()}
+			code := execute(t.Context(), tc.args, cmdutil.Streams{In: strings.NewReader(""), Out: &out, Err: &errs, Env: env})
 			if code != tc.code {
 				t.Errorf("exit code %d, want %d", code, tc.code)
 			}

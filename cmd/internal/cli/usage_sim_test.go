@@ -28,15 +28,16 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		s.want("wait "+id, 0)
 
 		date := func(daysAgo int) string { return time.Now().UTC().AddDate(0, 0, -daysAgo).Format(time.DateOnly) }
-		s.want("usage", 0, "since "+date(30)+"T00:00:00Z", "ann    0.02        -     0.04       -     100%", "TOTAL  0.03")
+		s.want("usage", 0, "since "+date(30)+"T00:00:00Z", "ann    0.02        -         0.04       -            100%", "TOTAL  0.03")
 		s.want("usage --by queue --since 1000d", 0, "since "+date(model.UsageRetentionDays-1), "default  0.03")
 		s.want("usage --by job --user ann", 0, "Top 1 of 1 job by waste", "count as one core.\n\n", id)
-		s.want("usage --by job -o csv", 0, "id,name,user,state,core_hours_allocated,", id+",job,ann,FINISHED,0.02")
+		s.want("usage --by job -o csv", 0, "day,user,queue,job.id,job.name,job.state,", ",ann,default,"+id+",job,FINISHED,")
 		s.want("usage --by job,day", cmdutil.ExitUsage, "group by job alone")
-		s.want("usage --by user,day --since 1h -o csv", 0, "day,user,core_hours_allocated,core_hours_used,", date(0)+`,"'=1,2",0.0`)
-		for _, bad := range []string{"--by host", "--since -1d", "--since 1y", "-o xml"} {
+		s.want("usage --by user,day --since 1h -o csv", 0, ",core_hours.allocated,core_hours.unmeasured,", date(0)+`,"'=1,2",,,,,,,,,0.0`)
+		for _, bad := range []string{"--by host", "--since 1y", "-o xml"} {
 			s.want("usage "+bad, cmdutil.ExitUsage, "must be")
 		}
+		s.want("usage --since -1d", cmdutil.ExitUsage, "must not be negative")
 		if rows := runJSON[api.UsageView](s, "usage", "--by", "day,queue,user").Rows; len(rows) != 2 || rows[1].Queue != "default" {
 			t.Errorf("got rows %+v, want two in the default queue", rows)
 		}
@@ -47,8 +48,9 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 			t.Errorf("/v1/usage does not list just ann's job:\n%s", body)
 		}
 
-		s.want("app "+id, 0, "peak size   1 executor, 2 cores, 4096 MiB")
-		if recs := runJSON[api.HistoryView](s, "history", "--since=1d").Records; recs[0].Kind != model.KindBatch || recs[0].Footprint.PeakCores != 2 {
+		s.want("job show "+id, 0, "peak size   1 executor, 2 cores, 4g")
+		recs := runJSON[api.JobsResponse](s, "job", "list", "--state=finished", "--since=1d").Jobs
+		if recs[0].Kind != model.KindBatch || recs[0].Footprint.PeakCores != 2 {
 			t.Errorf("got history %+v, want a job with a peak of 2 cores", recs)
 		}
 	})

@@ -35,7 +35,7 @@ type team struct {
 
 const teamUploadRetention = time.Minute
 
-func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
+func runTeam(t *testing.T, masters int, test func(*testing.T, team), gossipKeys ...[]byte) {
 	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		ca, key := testca.New(t), filepath.Join(t.TempDir(), "key")
@@ -43,6 +43,7 @@ func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
 		c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
 			src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
 			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()
+			deps.GossipKeys = gossipKeys
 			cfg.TokensRequired, cfg.SecretsKeyFile = true, key
 			cfg.Uploads.Retention = teamUploadRetention
 			cfg.Spark.Connect.Servers.IdleTimeout = time.Hour
@@ -72,24 +73,24 @@ func (x team) acquireEverything(name string) *simCLI {
 	x.t.Helper()
 	user := x.invite("add " + name + " --group staff")
 	x.want("group grant staff read --user "+name, 0)
-	x.want("queues set only-"+name+" --users "+name, 0)
+	x.want("queue set only-"+name+" --users "+name, 0)
 	x.want("settings set user."+name+".max_cores=9", 0)
 	user.s.In = strings.NewReader("hunter2")
 	user.want("secret set db", 0)
 	user.want("spark connect restart -c spark.a=1", 0)
-	for _, command := range []string{"submit", "submit --service", "driver submit --supervise"} {
+	for _, command := range []string{"submit", "submit --service", "submit --deploy-mode cluster --supervise"} {
 		user.want(command+" --detach -- true", 0)
 	}
 	time.Sleep(time.Second) // for the standby
 	return user
 }
 
-var userListings = []string{"apps", "queue", "token list", "secret list", "spark connect list"}
+var userListings = []string{"job list", "job list --state waiting", "operator token list", "secret list", "spark connect list"}
 
 func (x team) wantNoTrace(name string) {
 	x.t.Helper()
 	time.Sleep(time.Second)
-	for _, command := range slices.Concat(userListings, []string{"user list", "group list", "queues", "settings get"}) {
+	for _, command := range slices.Concat(userListings, []string{"user list", "group list -o wide", "queue list -o wide", "settings get"}) {
 		out := x.run(strings.Fields(command)...)
 		if strings.Contains(strings.ReplaceAll(out, "only-"+name, ""), name) {
 			x.t.Errorf("hearth %s still has %s:\n%s", command, name, out)
@@ -138,7 +139,7 @@ func TestSimUser_AddAndRenew(t *testing.T) {
 func TestSimUser_RemoveTakesEverythingOfOneUser(t *testing.T) {
 	runTeam(t, 3, func(t *testing.T, x team) {
 		bob, first := x.acquireEverything("bob"), x.acquireEverything("zoe")
-		x.want("queues set both --users zoe,bob", 0)
+		x.want("queue set both --users zoe,bob", 0)
 		bobs := x.run("user", "remove", "bob", "--dry-run")
 		x.want("user remove zoe --dry-run", 0, "revoke token-", "kill driver-", "kill app-", "secrets: db", "admits nobody", "properties")
 		x.want("user remove zoe", cmdutil.ExitUsage, "revoke token-", "pass --yes")
@@ -153,8 +154,8 @@ func TestSimUser_RemoveTakesEverythingOfOneUser(t *testing.T) {
 		second.want("submit --detach --name latest -- true", 0)
 		x.want("user remove zoe --yes", 0, "(latest)", "removed zoe")
 		x.wantNoTrace("zoe")
-		first.want("apps", cmdutil.ExitRejected)
-		second.want("apps", cmdutil.ExitRejected)
+		first.want("job list", cmdutil.ExitRejected)
+		second.want("job list", cmdutil.ExitRejected)
 		bob.want("submit --detach --queue only-zoe -- true", cmdutil.ExitRejected)
 		want := strings.Replace(bobs, "queue both", "queue both, which then admits nobody", 1)
 		if got := x.run("user", "remove", "bob", "--dry-run"); got != want {
@@ -186,7 +187,7 @@ func TestSimUser_InterruptedRemovalResumes(t *testing.T) {
 		if code == 0 || !strings.Contains(out.String(), "run hearth user remove zoe again") {
 			t.Errorf("got exit code %d, want a failure with the fix:\n%s", code, &out)
 		}
-		zoe.want("apps", cmdutil.ExitRejected)
+		zoe.want("job list", cmdutil.ExitRejected)
 		x.want("user add zoe", cmdutil.ExitRejected, "--reuse-name")
 		x.want("user remove zoe --yes", 0)
 		x.wantNoTrace("zoe")
@@ -209,7 +210,7 @@ func TestSimUser_RemoveWhileWorkerIsCutOff(t *testing.T) {
 		thief := x.invite("add zoe")
 		store(thief)
 		x.c.Net.Partition("w1", x.master.Host)
-		thief.want("driver submit --detach --secret DB=db -- sleep 600", 0)
+		thief.want("submit --deploy-mode cluster --detach --secret DB=db -- sleep 600", 0)
 		var attempt *model.Executor
 		x.c.Until("the driver is placed", time.Second, func() error {
 			x.master.View().WorkerExecutors(worker.ID(), func(e *model.Executor) bool { attempt = e; return false })
@@ -275,7 +276,7 @@ func TestSimUser_RemoveKeepsAnOperator(t *testing.T) {
 func TestSimUser_FlagSelectsOneUser(t *testing.T) {
 	runTeam(t, 1, func(t *testing.T, x team) {
 		zoe, bob := x.acquireEverything("zoe"), x.acquireEverything("bob")
-		for _, command := range slices.Concat(userListings, []string{"audit"}) {
+		for _, command := range slices.Concat(userListings, []string{"operator audit -o wide"}) {
 			if out := x.run(strings.Fields(command + " --user zoe")...); !strings.Contains(out, "zoe") || strings.Contains(out, "bob") {
 				t.Errorf("hearth %s: want only zoe in:\n%s", command, out)
 			}
@@ -284,8 +285,8 @@ func TestSimUser_FlagSelectsOneUser(t *testing.T) {
 		bob.want("kill --user zoe --yes", cmdutil.ExitRejected, "belongs to zoe")
 		zoe.want("kill --user zoe", cmdutil.ExitUsage, "app-", "pass --yes")
 		zoe.want("kill --user zoe --yes", 0, "killed driver-")
-		zoe.want("kill --user zoe", 0, "no active work")
-		if got := strings.Count(x.run("apps"), " bob "); got != 4 {
+		zoe.want("kill --user zoe", 0, "no active jobs")
+		if got := strings.Count(x.run("job", "list"), " bob "); got != 4 {
 			t.Errorf("Bob has %d jobs, want 4", got)
 		}
 	})

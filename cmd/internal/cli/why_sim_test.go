@@ -48,8 +48,9 @@ func (s *simCLI) httpGet(m *testcluster.Master, path string) string {
 func (s *simCLI) explanations(m *testcluster.Master, app model.JobID) map[string]string {
 	s.t.Helper()
 	return map[string]string{
-		"hearth why": s.run("why", string(app)), "hearth queue": s.run("queue"),
-		"API": s.httpGet(m, "/v1/why/"+string(app)), "page": s.httpGet(m, "/apps/"+string(app)), "page of the queue": s.httpGet(m, "/queue"),
+		"hearth why": s.run("why", "-o", "wide", string(app)), "hearth job list": s.run("job", "list", "--state", "waiting", "-o", "wide"),
+		"API": s.httpGet(m, "/v1/jobs/"+string(app)+"/why"), "page": s.httpGet(m, "/jobs/"+string(app)),
+		"list page": s.httpGet(m, "/jobs?state=waiting"),
 	}
 }
 
@@ -78,7 +79,7 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 		large := s.submit("large", model.Profile{Cores: 1, MemoryMiB: 16384}, model.KindService, "sleep", "forever")
 		s.awaitReason(m, large, "needs 16 GiB per executor; the largest worker offers 8 GiB")
 		var why api.Why
-		if err := json.Unmarshal([]byte(s.httpGet(m, "/v1/why/"+string(large))), &why); err != nil {
+		if err := json.Unmarshal([]byte(s.httpGet(m, "/v1/jobs/"+string(large)+"/why")), &why); err != nil {
 			t.Fatal(err)
 		}
 		if r := why.Reasons[0]; r.Code != api.WhyNeverFits || !r.Never || r.Missing != 8192 {
@@ -157,8 +158,8 @@ func TestSimWhy_NoStaleReasonAfterResubmit(t *testing.T) {
 			}
 			return nil
 		})
-		if v := runJSON[api.WaitingView](s, "queue"); len(v.Waiting) > 0 {
-			t.Errorf("still waiting: %+v", v.Waiting)
+		if v := runJSON[api.JobsResponse](s, "job", "list", "--state", "waiting"); len(v.Jobs) > 0 {
+			t.Errorf("still waiting: %+v", v.Jobs)
 		}
 		c.Kill(right)
 	})

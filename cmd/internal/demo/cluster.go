@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 )
@@ -80,7 +81,6 @@ func (c *cluster) start(ctx context.Context) error {
 func (c *cluster) masterArgs() []string {
 	args := append([]string{"master"}, localcluster.LoopbackArgs(
 		"--raft-port", "0", "--spark-port", "0", "--bootstrap-expect", strconv.Itoa(c.cfg.Masters),
-		"--secrets-key-file", filepath.Join(c.cfg.Dir, secretsKeyFile),
 	)...)
 	if !c.cfg.Secure { // the flag would open the REST port of a secured cluster
 		args = append(args, "--spark-rest-port", "0")
@@ -98,19 +98,26 @@ func (c *cluster) workerArgs() []string {
 	args := append([]string{"worker"}, localcluster.LoopbackArgs(
 		"--masters", strings.Join(c.addresses(), ","), "--join", c.masters[0].endpoints.Serf,
 		"--cores", strconv.Itoa(c.cfg.WorkerCores), "--memory", c.cfg.WorkerMemory,
-		"--shared-account", "--shared-secrets", // other accounts cannot enter the demo's directory
+		"--shared-account", // other accounts cannot enter the demo's directory
 	)...)
 	for _, home := range c.cfg.SparkHomes {
 		args = append(args, "--spark-home", home)
 	}
-	if len(c.cfg.SparkHomes) > 0 { // a class cache takes longer to create than it would save in a temporary cluster
-		args = append(args, "--spark-class-sharing=false")
-	}
 	return args
 }
 
+// keys returns the variables that set the configuration keys without a flag. A daemon ignores those of the other kind.
+func (c *cluster) keys() []string {
+	return []string{
+		config.EnvName("secrets.key_file") + "=" + filepath.Join(c.cfg.Dir, secretsKeyFile),
+		config.EnvName("worker.shared_secrets") + "=true",
+		// A class cache takes longer to create than it would save in a temporary cluster.
+		config.EnvName("spark.class_sharing") + "=false",
+	}
+}
+
 func (c *cluster) add(to *[]*node, name string, args []string) error {
-	n, err := c.cfg.start(name, args, c.sec)
+	n, err := c.cfg.start(name, args, c.keys(), c.sec)
 	if err != nil {
 		return err
 	}
@@ -137,7 +144,7 @@ func (c *cluster) restart(ctx context.Context) error {
 			if strings.HasPrefix(old.Name, "worker") {
 				args = append(slices.Clip(old.args), "--join", serf)
 			}
-			back, err := c.cfg.start(old.Name, args, c.sec)
+			back, err := c.cfg.start(old.Name, args, c.keys(), c.sec)
 			if err != nil {
 				return err
 			}

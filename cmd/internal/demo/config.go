@@ -80,10 +80,10 @@ func (c Config) Validate() error {
 		leastMasters, leastWorkers, why = minJobMasters, minJobWorkers, " (the demo kills one)"
 	}
 	if c.Masters < leastMasters || c.Masters > maxMasters {
-		bad("--masters %d: must be from %d to %d%s", c.Masters, leastMasters, maxMasters, why)
+		bad("--master-count %d: must be from %d to %d%s", c.Masters, leastMasters, maxMasters, why)
 	}
 	if c.Workers < leastWorkers || c.Workers > maxWorkers {
-		bad("--workers %d: must be from %d to %d%s", c.Workers, leastWorkers, maxWorkers, why)
+		bad("--worker-count %d: must be from %d to %d%s", c.Workers, leastWorkers, maxWorkers, why)
 	}
 	if c.WorkerCores < 1 {
 		bad("--worker-cores %d: must be at least 1", c.WorkerCores)

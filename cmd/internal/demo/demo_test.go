@@ -66,9 +66,9 @@ func TestConfig_Validate(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		{"too few masters", func(c *Config) { c.Masters = 1 }, "--masters 1"},
-		{"too many masters", func(c *Config) { c.Masters = 10 }, "--masters 10"},
-		{"too few workers", func(c *Config) { c.Workers = 1 }, "--workers 1"},
+		{"too few masters", func(c *Config) { c.Masters = 1 }, "--master-count 1"},
+		{"too many masters", func(c *Config) { c.Masters = 10 }, "--master-count 10"},
+		{"too few workers", func(c *Config) { c.Workers = 1 }, "--worker-count 1"},
 		{"no cores", func(c *Config) { c.WorkerCores = 0 }, "--worker-cores 0"},
 		{"invalid memory", func(c *Config) { c.WorkerMemory = "much" }, "--worker-memory"},
 		{"too little memory", func(c *Config) { c.WorkerMemory = "100m" }, "512 MiB"},

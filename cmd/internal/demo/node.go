@@ -17,10 +17,10 @@ type node struct {
 	killed    bool // deliberately, by the demo
 }
 
-func (c Config) start(name string, args []string, sec *security) (*node, error) {
+func (c Config) start(name string, args, env []string, sec *security) (*node, error) {
 	argv := slices.Concat(args, sec.args(name), []string{"--data-dir", c.nodeDir(name), "--name", name})
 	cmd := exec.Command(c.Exe, argv...) //nolint:gosec,noctx // our own binary, which may outlive this process
-	cmd.Dir, cmd.Env = c.Dir, c.childEnv()
+	cmd.Dir, cmd.Env = c.Dir, append(c.childEnv(), env...)
 	p, err := localcluster.Start(c.Dir, name, cmd)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 func shell(t *testing.T, c Config, name, script string) *node {
 	t.Helper()
 	c.Exe = "/bin/sh"
-	n, err := c.start(name, []string{"-c", script}, nil)
+	n, err := c.start(name, []string{"-c", script}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

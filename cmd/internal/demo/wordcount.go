@@ -123,7 +123,7 @@ func watchApp(ctx context.Context, cl *client.Client, views chan<- api.JobView) 
 			}
 			continue
 		}
-		if app, err := cl.Job(ctx, api.JobRequest{ID: string(id)}); err == nil {
+		if app, err := cl.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true}); err == nil {
 			select {
 			case views <- app:
 			case <-ctx.Done():

@@ -124,10 +124,6 @@ func (c *cluster) Usage(context.Context, api.UsageRequest) (api.UsageView, error
 	return api.UsageView{}, nil
 }
 
-func (c *cluster) Waiting(context.Context, api.Page) (api.WaitingView, error) {
-	return api.WaitingView{}, nil
-}
-
 func (c *cluster) FinishApp(_ context.Context, _ rpc.CallInfo, req api.FinishAppRequest) error {
 	c.mu.Lock()
 	c.finish = &req

@@ -312,11 +312,11 @@ func (e *engine) haltNow() bool {
 }
 
 const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
---chdir DIR, or use a temporary one with --private-dir and copy files with --transfer and --return`
+--chdir DIR, or use a temporary one with --private-dir and copy files with --file and --return`
 
 const optionalDirWarning = "hearth: warning: a worker cannot enter the current directory, " +
 	"so its tasks run in temporary ones; " +
-	"copy files with --transfer and --return\n"
+	"copy files with --file and --return\n"
 
 // result retries or completes the item that r belongs to.
 func (e *engine) result(ctx context.Context, r *tasksched.Result) error {

@@ -38,15 +38,14 @@ type Options struct {
 	// NullSeparated splits files and standard input at NUL bytes instead of newlines.
 	NullSeparated bool
 
-	Name string // application name; defaults to the command's program
+	Name string // job name; defaults to the command's program
 	User string
 	// Cores is the number of cores per task, 1 by default.
 	Cores int
 	// Jobs limits concurrent tasks. Zero means no limit.
 	Jobs      int
 	MemoryMiB int64 // per task; defaults to DefaultMemoryMiB
-	// Resources are named resources per task. Placing sets the queue, gang size and label
-	// constraints.
+	// Resources are named resources per task. Placing sets the queue and label constraints.
 	Resources map[string]int
 	Placing   model.Placing
 
@@ -176,7 +175,7 @@ func (o Options) prepare() (*plan, error) {
 		bad("retries %d: must not be negative", o.Retries)
 	}
 	if o.Timeout < 0 {
-		bad("timeout %s: must not be negative", o.Timeout)
+		bad("task timeout %s: must not be negative", o.Timeout)
 	}
 	resumes := o.Resume || o.ResumeFailed
 	if resumes && o.Joblog == "" {
@@ -279,7 +278,7 @@ func (o *Options) directory() (string, error) {
 	case o.Chdir == PrivateDir, copies && o.Chdir == "":
 		return "", nil
 	case copies:
-		return "", fmt.Errorf("%w: --transfer and --return cannot be combined with --chdir, "+
+		return "", fmt.Errorf("%w: --file and --return cannot be combined with --chdir, "+
 			"because they use a private directory per task", model.ErrInvalid)
 	case placeholders.MatchString(o.Chdir):
 		return "", fmt.Errorf("chdir %q: %w: placeholders are not supported; start the command with cd",

@@ -258,7 +258,7 @@ func (r *runner) end(
 		r.driverEnded(<-driverErr)
 		if app := r.drv.App(); app != "" {
 			if err := r.deps.Client.KillJob(ctx, app, reason); err != nil {
-				note(stderr, "failed to kill application %s: %v; the cluster will time it out", app, err)
+				note(stderr, "failed to kill job %s: %v; the cluster will time it out", app, err)
 			}
 		}
 		return
@@ -317,7 +317,7 @@ func (r *runner) observe(e tasksched.Event) {
 	if line != "" && r.lost < maxLossNotes {
 		r.lost++
 		if r.lost == maxLossNotes {
-			line += "; further messages suppressed, see hearth app " + string(e.App)
+			line += "; further messages suppressed, see hearth job show " + string(e.App)
 		}
 		r.losses <- line
 	}

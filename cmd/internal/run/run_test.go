@@ -81,7 +81,7 @@ func TestRun_KeepOrder(t *testing.T) {
 	}
 }
 
-// writeFile returns a path that --transferfile copies as name.
+// writeFile returns a path that --file copies as name.
 func writeFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := t.TempDir() + "/./" + name
@@ -338,7 +338,7 @@ func TestRun_ExplainsMissingExecutors(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r := runOn(ctx, t, c, Options{Command: "true", Sources: lists([]string{"1"})}, func(d *Deps) {
-		d.Stderr = &whenWritten{text: "unschedulable on the current cluster: needs 99 cores per executor", found: cancel}
+		d.Stderr = &whenWritten{text: "it cannot start on this cluster as it is: needs 99 cores per executor", found: cancel}
 	})
 	if r.code != CodeInterrupted || r.err != nil {
 		t.Errorf("code %d, %v, want the explanation followed by an interrupt", r.code, r.err)

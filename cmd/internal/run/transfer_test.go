@@ -32,7 +32,7 @@ func TestRun_MissingDirectoryStopsRun(t *testing.T) {
 	if r.code != CodeUsage || r.err == nil || r.stderr != "" {
 		t.Fatalf("code %d, %v, stderr %q", r.code, r.err, r.stderr)
 	}
-	for _, want := range []string{"worker w on h", dir + ": no such file", "--chdir", "--private-dir", "--transfer", "--return"} {
+	for _, want := range []string{"worker w on h", dir + ": no such file", "--chdir", "--private-dir", "--file", "--return"} {
 		if !strings.Contains(r.err.Error(), want) {
 			t.Errorf("the error lacks %q: %v", want, r.err)
 		}

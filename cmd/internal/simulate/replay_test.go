@@ -105,7 +105,7 @@ func TestReplay_PreemptedJobStartsAgain(t *testing.T) {
 func TestReplay_ExecutorUsesGraceAndKeepsItsWork(t *testing.T) {
 	t.Parallel()
 	const size = `"footprint":{"peak_executors":2,"peak_cores":4,"peak_memory_mib":2048}`
-	r := replayOn(t, "1x4x2g", `{"records":[
+	r := replayOn(t, "1x4x2g", `{"jobs":[
 		{"user":"ann","queue":"etl","kind":"spark","submitted_at":"2026-01-01T00:00:00Z","core_ms":400000,`+size+`},
 		{"user":"bob","queue":"urgent","kind":"batch","submitted_at":"2026-01-01T00:00:10Z","core_ms":80000,`+size+`}]}`,
 		simulate.Options{Settings: map[string]string{"policy": "fair", "preempt_grace": "30s", "queue.urgent.priority": "10"}})
@@ -118,13 +118,24 @@ func TestReplay_ExecutorUsesGraceAndKeepsItsWork(t *testing.T) {
 func TestReplay_DriverKeepsItsOwnSize(t *testing.T) {
 	t.Parallel()
 	// Ann's driver holds 1 core for 100 s, and her executor 3 cores for 10 s.
-	r := replayOn(t, "1x4x4g", `{"records":[
+	r := replayOn(t, "1x4x4g", `{"jobs":[
 		{"user":"bob","queue":"default","kind":"batch","submitted_at":"2026-01-01T00:00:01Z","core_ms":3000,
 			"footprint":{"peak_executors":1,"peak_cores":3,"peak_memory_mib":1024}},
 		{"user":"ann","queue":"default","kind":"driver","submitted_at":"2026-01-01T00:00:00Z","core_ms":130000,
-			"driver_cores":1,"driver_memory_mib":512,"driver_core_ms":100000,
+			"cluster_driver":{"core_ms":100000,"footprint":{"peak_cores":1,"peak_memory_mib":512}},
 			"footprint":{"peak_executors":1,"peak_cores":4,"peak_memory_mib":2560}}]}`, simulate.Options{})
 	wantWaits(t, r, 0, 9000)
+}
+
+func TestReplay_SkipsActiveJobs(t *testing.T) {
+	t.Parallel()
+	const job = `"user":"ann","queue":"default","kind":"batch","submitted_at":"2026-01-01T00:00:00Z","core_ms":3000,
+		"footprint":{"peak_executors":1,"peak_cores":3,"peak_memory_mib":1024}`
+	r := replayOn(t, "1x4x4g", `{"jobs":[{"id":"a","active":true,`+job+`},{"id":"b",`+job+`}]}`, simulate.Options{})
+	wantWaits(t, r, 0)
+	if got, want := fmt.Sprint(r.Omitted), "still active 1 record 1 (a)"; !strings.Contains(got, want) {
+		t.Errorf("got omissions %s, want %q", got, want)
+	}
 }
 
 func TestReplay_CountsJobsThatSettingsKeepOut(t *testing.T) {
@@ -148,9 +159,9 @@ func TestReadTrace_NamesMalformedInput(t *testing.T) {
 		good + strings.Replace(good, "77", "soon", 1): "line 2: ",
 		strings.Replace(good, "77", "NaN", 1):         "field 4",
 		strings.Replace(good, "77", "1e30", 1):        "field 4",
-		"{\"records\":[\n{]}":                         "line 2: ",
-		"{\"records\":[\n\n{\"core_ms\":\"x\"}]}":     "line 3: ",
-		`{"records":[{"id":"a"}]}`:                    "record 1 (a): ",
+		"{\"jobs\":[\n{]}":                            "line 2: ",
+		"{\"jobs\":[\n\n{\"core_ms\":\"x\"}]}":        "line 3: ",
+		`{"jobs":[{"id":"a"}]}`:                       "record 1 (a): ",
 		`{"steps":[]}`:                                "omit --workers",
 	} {
 		if _, err := simulate.ReadTrace(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {

@@ -26,7 +26,7 @@ const (
 
 // Trace is a log of past jobs. Create one with ReadTrace.
 type Trace struct {
-	// Truncated is set for a history whose --limit left out records.
+	// Truncated is set for a job list whose --limit left out jobs.
 	Truncated bool
 
 	swf     bool
@@ -50,15 +50,15 @@ func (r record) totalCores() int { return r.processes * r.cores }
 
 func (r record) coreMs() float64 { return float64(r.totalCores()) * float64(r.runMs) }
 
-// ReadTrace parses the Standard Workload Format (SWF) or the output of `hearth history -o json`. Either
-// may be gzipped. The error for malformed input names the line or record.
+// ReadTrace parses the Standard Workload Format (SWF) or the output of `hearth job list --all -o json`, without
+// its active jobs. Either may be gzipped. The error for malformed input names the line or record.
 func ReadTrace(r io.Reader) (*Trace, error) {
 	data, err := decompress(r)
 	if err != nil {
 		return nil, err
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
-		return readHistory(data)
+		return readJobs(data)
 	}
 	t, n := &Trace{swf: true}, 0
 	for line := range bytes.Lines(data) {
@@ -154,8 +154,8 @@ func (t *Trace) add(r record) {
 	}
 }
 
-func readHistory(data []byte) (*Trace, error) {
-	var v api.HistoryView
+func readJobs(data []byte) (*Trace, error) {
+	var v api.JobsResponse
 	if err := json.Unmarshal(data, &v); err != nil {
 		var offset int64
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -165,41 +165,47 @@ func readHistory(data []byte) (*Trace, error) {
 		}
 		return nil, fmt.Errorf("line %d: %w: %w", 1+bytes.Count(data[:offset], []byte("\n")), model.ErrInvalid, err)
 	}
-	if v.Records == nil {
-		return nil, fmt.Errorf("%w: no \"records\": want the output of `hearth history -o json`; "+
+	if v.Jobs == nil {
+		return nil, fmt.Errorf("%w: no \"jobs\": want the output of `hearth job list --all -o json`; "+
 			"for a scenario, omit --workers", model.ErrInvalid)
 	}
 	t := &Trace{Truncated: v.NextPageToken != ""}
-	for n := len(v.Records); n > 0; n-- { // oldest first
-		name := fmt.Sprintf("record %d (%.64s)", n, v.Records[n-1].ID)
-		if err := t.addHistory(name, v.Records[n-1]); err != nil {
+	for n := len(v.Jobs); n > 0; n-- { // oldest first
+		name := fmt.Sprintf("record %d (%.64s)", n, v.Jobs[n-1].ID)
+		if err := t.addJob(name, v.Jobs[n-1]); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return t, nil
 }
 
-// addHistory adds a job at its peak size, with the run time that gives its recorded core time.
-func (t *Trace) addHistory(name string, h api.HistoryRecordView) error {
-	submitted, err := time.Parse(time.RFC3339, h.SubmittedAt)
-	if err != nil {
-		return fmt.Errorf("%w: submitted_at %.64q: must be an RFC 3339 time", model.ErrInvalid, h.SubmittedAt)
+// addJob adds a job at its peak size, with the run time that gives its recorded core time.
+func (t *Trace) addJob(name string, job api.JobView) error {
+	if job.Active {
+		t.skipped.add("still active", name)
+		return nil
 	}
-	peak := h.Footprint
-	r := record{name: name, user: h.User, queue: h.Queue, kind: h.Kind, submitMs: submitted.UnixMilli()}
-	coreMs := h.CoreMs
-	if h.DriverCores > 0 { // the totals include the driver, which is replayed beside its executors
+	submitted, err := time.Parse(time.RFC3339, job.SubmittedAt)
+	if err != nil {
+		return fmt.Errorf("%w: submitted_at %.64q: must be an RFC 3339 time", model.ErrInvalid, job.SubmittedAt)
+	}
+	peak := job.Footprint
+	r := record{name: name, user: job.User, queue: job.Queue, kind: job.Kind, submitMs: submitted.UnixMilli()}
+	coreMs := job.CoreMs
+	// The totals include the driver, which is replayed beside its executors.
+	if d := job.ClusterDriver; d != nil && d.Footprint.PeakCores > 0 {
+		own := d.Footprint
 		driver := r
-		driver.processes, driver.cores, driver.memoryMiB = 1, h.DriverCores, max(1, h.DriverMemoryMiB)
-		driver.runMs = h.DriverCoreMs / int64(h.DriverCores)
+		driver.processes, driver.cores, driver.memoryMiB = 1, own.PeakCores, max(1, own.PeakMemoryMiB)
+		driver.runMs = d.CoreMs / int64(own.PeakCores)
 		t.add(driver)
-		if peak.PeakExecutors == 0 {
+		peak.PeakCores -= own.PeakCores
+		peak.PeakMemoryMiB -= own.PeakMemoryMiB
+		if peak.PeakExecutors == 0 || peak.PeakCores <= 0 {
 			return nil
 		}
 		r.name, r.kind = "executors of "+name, model.KindTasks
-		peak.PeakCores -= h.DriverCores
-		peak.PeakMemoryMiB -= h.DriverMemoryMiB
-		coreMs -= h.DriverCoreMs
+		coreMs -= d.CoreMs
 	}
 	r.processes = max(1, peak.PeakExecutors)
 	r.cores, r.memoryMiB = peak.PeakCores/r.processes, max(1, peak.PeakMemoryMiB/int64(r.processes))

@@ -1,95 +1,78 @@
 package app
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/cron"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
-// This file has the flags that all submit commands share, and turns them into a spec or into Spark properties.
+// This file has the flags that all submit commands share.
 
 const enforceMemoryHelp = "make --memory a hard limit, and run only on workers that enforce it"
 
-// workFlags are shared by `hearth submit` and `hearth driver submit`. `hearth spark submit` binds only
-// some, because it takes the others from Spark properties.
+// workFlags are shared by the commands that start a job. `hearth spark submit` turns them into Spark properties.
+// `hearth rerun` and `hearth schedule run` have only those of bindWaiting.
 type workFlags struct {
 	cluster    cmdutil.ClusterFlags
 	out        cmdutil.Output
 	name       string
-	cores      int
-	memory     string
 	env        []string
 	secrets    []string
-	chdir      string
-	files      []string
 	python     pythonFlags
-	disconnect string
+	supervise  bool
+	retries    int
+	retryDelay time.Duration
 	maxRuntime time.Duration
-	killGrace  string
-	retryDelay string
+	killGrace  time.Duration
+	disconnect string
 	wait       bool
 	detach     bool
 	follow     bool
 	recurring  recurringFlags
 
-	maxFailures     int
-	enforceMemory   bool
 	killOnInterrupt bool
 
 	local localFiles // filled in while the spec is built
 }
 
-// bind registers the common flags. kind is "application" or "driver".
-func (f *workFlags) bind(cmd *cobra.Command, kind string) {
-	f.bindWaiting(cmd, kind)
-	cmd.Flags().StringVar(&f.name, "name", "", kind+" name (default: the program name)")
-	f.python = bindPython(cmd.Flags())
+// bind registers the flags that both submit commands have. retriesDefault describes the default of --retries.
+func (f *workFlags) bind(cmd *cobra.Command, retriesDefault string) {
+	f.bindWaiting(cmd)
+	fs := cmd.Flags()
+	fs.StringVar(&f.name, "name", "", "job name (default: the program name)")
+	f.python = bindPython(fs)
 	f.recurring.bind(cmd)
+	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver whenever it fails or its worker is lost")
+	fs.IntVar(&f.retries, "retries", 0, "times to run again after a failure (default: "+retriesDefault+")")
+	cmdutil.DurationVar(fs, &f.retryDelay, "retry-delay", 0,
+		"time between a failure and the next try (default with --schedule: 30s, doubling up to 5m)")
+	cmdutil.DurationVar(fs, &f.maxRuntime, "max-runtime", 0,
+		"fail the job this long after submission (default: no limit)")
+	cmdutil.DurationVar(fs, &f.killGrace, "kill-grace", 0,
+		"time between SIGTERM and SIGKILL (default: the setting kill_grace)")
+	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
 }
 
 // bindWaiting registers the flags that startAndWait reads.
-func (f *workFlags) bindWaiting(cmd *cobra.Command, kind string) {
+func (f *workFlags) bindWaiting(cmd *cobra.Command) {
 	f.cluster.Bind(cmd)
 	f.out.Bind(cmd)
 	fs := cmd.Flags()
 	fs.Lookup("timeout").DefValue = "no limit"
-	fs.BoolVar(&f.wait, "wait", false, "wait until the "+kind+" terminates and exit with its exit code")
+	fs.BoolVar(&f.wait, "wait", false, "wait until the job terminates and exit with its exit code")
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
 	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
-	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false,
-		"kill the "+kind+" if this command gets SIGINT or SIGTERM")
-}
-
-// bindProcess registers the flags of model.ProcessSpec. defaultDir describes the default of --chdir.
-func (f *workFlags) bindProcess(cmd *cobra.Command, kind, defaultDir string) {
-	fs := cmd.Flags()
-	fs.StringArrayVar(&f.env, "env", nil,
-		"environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringArrayVar(&f.secrets, "secret", nil, secretUsage)
-	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: "+defaultDir+")")
-	fs.StringArrayVar(&f.files, "file", nil,
-		"local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
-	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
-	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the "+kind+" this long after submission (default: no limit)")
-	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
-	fs.StringVar(&f.retryDelay, "retry-delay", "", retryDelayUsage)
-	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, enforceMemoryHelp)
-	fs.IntVar(&f.maxFailures, "max-failures", 0,
-		"stop restarting a service or supervised driver after this many failures (default: no limit)")
+	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the job if this command gets SIGINT or SIGTERM")
 }
 
 const (
@@ -115,11 +98,6 @@ func addSecrets(props map[string]string, flags []string) error {
 	props[model.SparkSecretsProperty] = model.FormatSecrets(secrets)
 	return wrapFlag("--secret", err)
 }
-
-const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
-
-const retryDelayUsage = "`duration` between a failure and the next try " +
-	"(default with --schedule: 30s, doubling up to 5m)"
 
 const disconnectUsage = "policy if a worker loses the leader: " +
 	"keep (continue, except with --supervise, --replace or --schedule on a host that is cut off) " +
@@ -202,7 +180,6 @@ func (f *workFlags) checkRecurring(name string, ps *problems) {
 
 // check adds any errors in the output and wait flags to ps.
 func (f *workFlags) check(ps *problems) {
-	ps.add(f.out.Validate())
 	if f.wait && f.detach {
 		ps.add(errors.New("--wait and --detach are mutually exclusive"))
 	}
@@ -216,62 +193,27 @@ func (f *workFlags) check(ps *problems) {
 	}
 }
 
-// read returns a spec that lacks its kind, and adds any errors in the flags to ps.
-func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) model.JobSpec {
-	f.check(ps)
-	f.checkRecurring(f.name, ps)
-	ps.add(checkRuntime(f.maxRuntime))
-	memory, err := parseMemory(f.memory)
-	ps.add(err)
-	env, err := passEnv(f.env, s.Env)
-	ps.add(err)
-	ps.add(f.local.addFlags(f.files))
-	dir := f.chdir
-	if dir != "" && !filepath.IsAbs(dir) {
-		dir, err = filepath.Abs(dir)
-		ps.add(wrapFlag("--chdir", err))
-	}
-	spec := model.JobSpec{
-		Name: cmp.Or(f.name, model.ProgramName(argv[0], "command")), User: client.UserName(),
-		Profile: model.Profile{Cores: f.cores, MemoryMiB: memory},
-	}
-	spec.ProcessSpec = model.ProcessSpec{
-		Command:       model.Command{Argv: argv, Env: env, Dir: dir},
-		Files:         f.local.inline,
-		Artifacts:     f.local.artifacts,
-		Disconnect:    model.DisconnectPolicy(f.disconnect),
-		MaxRuntimeMs:  f.maxRuntime.Milliseconds(),
-		EnforceMemory: f.enforceMemory,
-		MaxFailures:   f.maxFailures,
-		Python:        f.python.spec(),
-		Replace:       f.recurring.replace,
-		Notify:        f.recurring.notify,
-	}
-	spec.Secrets, err = model.ParseSecrets(f.secrets...)
-	ps.add(wrapFlag("--secret", err))
-	hintSecrets(s, env, nil)
-	if f.killGrace != "" {
-		spec.KillGraceMs, err = config.ParseKillGrace(f.killGrace)
-		ps.add(wrapFlag("--kill-grace", err))
-	}
-	if f.retryDelay != "" {
-		spec.RetryDelayMs, err = config.ParseRetryDelay(f.retryDelay)
-		ps.add(wrapFlag("--retry-delay", err))
-	}
-	return spec
-}
-
-// addCommonProperties is the counterpart of read for `hearth spark submit`, whose spec comes from Spark properties.
-// It adds those of the flags of bind that were given.
+// addCommonProperties adds the flags of bind that were given to the properties of `hearth spark submit`.
 func (f *workFlags) addCommonProperties(cmd *cobra.Command, props map[string]string) {
 	maps.Copy(props, f.python)
 	if f.name != "" {
 		props["spark.app.name"] = f.name
 	}
-	for name, property := range map[string]string{"replace": submit.ReplaceProperty, "notify": submit.NotifyProperty} {
+	for name, property := range map[string]string{
+		"replace":     submit.ReplaceProperty,
+		"notify":      submit.NotifyProperty,
+		"retries":     submit.RetriesProperty,
+		"retry-delay": submit.RetryDelayProperty,
+		"max-runtime": submit.MaxRuntimeProperty,
+		"kill-grace":  submit.KillGraceProperty,
+		"disconnect":  submit.DisconnectProperty,
+	} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed {
 			props[property] = flag.Value.String()
 		}
+	}
+	if f.supervise {
+		props["spark.driver.supervise"] = "true"
 	}
 }
 
@@ -309,7 +251,7 @@ func (ps *problems) usageError(validate func() error) error {
 	return nil
 }
 
-// checkRuntime rejects negative durations and those that truncate to 0 ms, which means no limit.
+// checkRuntime rejects a duration that truncates to 0 ms, which means no limit.
 func checkRuntime(d time.Duration) error {
 	if d != 0 && d < time.Millisecond {
 		return fmt.Errorf("--max-runtime %s: must be at least 1ms, or 0 for no limit", d)

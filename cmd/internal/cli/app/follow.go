@@ -35,6 +35,8 @@ type selection struct {
 	first  model.ExecutorID
 	only   bool
 	except map[model.ExecutorID]bool
+	// allNew is set if the job had no process when the command began, so that no output is too old for --tail.
+	allNew bool
 }
 
 func (s selection) includes(id model.ExecutorID) bool {
@@ -113,7 +115,7 @@ func (p progress) terminatedIDs() map[model.ExecutorID]bool {
 
 // evictedView is all that is known about a process whose record is evicted.
 func evictedView(ref model.ExecutorRef) api.ExecutorView {
-	return api.ExecutorView{App: ref.Job, ID: ref.Executor, Terminal: true}
+	return api.ExecutorView{Job: ref.Job, ID: ref.Executor, Terminal: true}
 }
 
 // describe names an executor with what is known about it.
@@ -130,7 +132,7 @@ func (p progress) describe(e api.ExecutorView) string {
 // follow streams the output of the chosen executors, including future ones, until they or the
 // job have terminated. It returns the last view.
 func follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (api.JobView, error) {
-	v, err := awaitPlacement(ctx, c, out.notices, id)
+	v, err := awaitPlacement(ctx, c, out.notices, id, out.waitHint)
 	if err != nil {
 		return v, err
 	}
@@ -139,10 +141,15 @@ func follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen se
 		out: out, chosen: chosen, group: g, seen: map[model.ExecutorID]bool{}, active: map[model.ExecutorID]*followed{},
 		latest: map[int]*followed{},
 	}
+	tail := out.tail
+	if chosen.allNew {
+		tail = logTail{}
+	}
 	g.Go(func() error {
-		for tail := out.tail; ; tail = 0 {
+		for {
 			p := progressOf(v)
 			f.update(ctx, p, tail)
+			tail = logTail{} // all output of later executors is new
 			if chosen.only && p.terminal && len(f.seen) == 0 {
 				return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, id, chosen.first)
 			}
@@ -208,7 +215,7 @@ type followed struct {
 }
 
 // update starts following the new executors in p and tells the others if they have terminated.
-func (f *follower) update(ctx context.Context, p progress, tail int64) {
+func (f *follower) update(ctx context.Context, p progress, tail logTail) {
 	for _, e := range f.chosen.pick(p, f.seen) {
 		f.start(ctx, p, e, tail)
 	}
@@ -227,11 +234,11 @@ func (f *follower) update(ctx context.Context, p progress, tail int64) {
 	}
 }
 
-func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, tail int64) {
+func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, tail logTail) {
 	x := &followed{exited: make(chan struct{}), printed: make(chan struct{})}
 	f.active[e.ID] = x
 	var previous *followed // the attempt whose output comes first
-	hasAttempts := p.job || model.IsDriver(e.App)
+	hasAttempts := p.job || model.IsDriver(e.Job)
 	if hasAttempts && e.Worker != "" {
 		previous = f.latest[e.JobIndex]
 		f.latest[e.JobIndex] = x

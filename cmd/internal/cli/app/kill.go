@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,17 +23,18 @@ import (
 func NewKill(s cmdutil.Streams) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use:   "kill {JOB... | --user NAME | --all-drivers}",
-		Short: "Kill jobs or executors",
-		Long: `Kill jobs, or single executors (APP/N). Processes get SIGTERM, then SIGKILL after
+		Use:   "kill {JOB... | --user NAME}",
+		Short: "Stop running or waiting jobs",
+		Long: `Kill jobs, or single executors (JOB/N). Processes get SIGTERM, then SIGKILL after
 their kill grace (default: 10 seconds). A killed executor is replaced if its
-application still needs it.
+job still needs it.
 
 It prints "stopping" for what may still have processes. With --wait, it returns 0
 once they have all exited, also those of the jobs that JOB replaces, and also if JOB
 had already terminated. That has no time limit without --timeout (exit code 124).
 
-` + jobArgumentHelp + `
+JOB is an ID, a unique prefix of one, or the name of one of your jobs. If several
+active jobs have that name, kill refuses to choose and lists their IDs.
 
 In cluster mode, either ID kills the driver and its applications, and a supervised
 driver is not restarted. An executor then needs the ID of its application, because
@@ -45,45 +45,32 @@ Nothing is killed unless all jobs are found. A prefix must contain at least one
 digit. If one has already terminated, the others are still killed.
 
 With --user, list all jobs of that user, including their Spark Connect server, and
-kill them after a confirmation. With --all-drivers, an operator kills the
-cluster-mode jobs of all users after a confirmation.`,
+kill them after a confirmation.`,
 		Example: "  hearth kill etl.py\n" +
 			"  hearth kill --wait clicks\n" +
 			"  hearth kill app-20261130061500-0003/2\n" +
 			"  hearth kill --user ann",
 	}
-	user := cmdutil.BindUser(cmd, "kill all work of this user")
-	allDrivers := cmd.Flags().Bool("all-drivers", false, "kill the cluster-mode jobs of all users")
+	user := cmdutil.BindUser(cmd, "kill all jobs of this user")
 	wait := cmd.Flags().Bool("wait", false, "wait until all processes have exited")
-	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user and --all-drivers")
+	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case *user != "" && len(args) > 0:
 			return errors.New("takes either IDs or --user")
-		case *allDrivers && *user != "", *allDrivers && len(args) > 0:
-			return errors.New("--all-drivers takes neither IDs nor --user")
-		case *allDrivers || *user != "":
+		case *user != "":
 			return nil
 		}
 		return cobra.MinimumNArgs(1)(cmd, args)
-	}
-	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if !*allDrivers {
-			return nil
-		}
-		return cmdutil.Confirm(s, *yes, "kill --all-drivers", "Kill the cluster-mode jobs of all users?")
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		k := &killer{c: c, cmd: cmd, reason: reason, wait: *wait}
 		var text string
 		var err error
-		switch {
-		case *allDrivers:
-			text, err = k.killDrivers(ctx)
-		case *user != "":
+		if *user != "" {
 			text, err = k.killWorkOf(ctx, s, user.String(), *yes)
-		default:
+		} else {
 			text, err = k.killAll(ctx, args)
 		}
 		if err != nil {
@@ -129,33 +116,22 @@ func (k *killer) killAll(ctx context.Context, ids []string) (string, error) {
 	})
 }
 
-func (k *killer) killDrivers(ctx context.Context) (string, error) {
-	if err := k.c.KillDrivers(ctx, k.reason); err != nil {
-		return "", err
-	}
-	if !k.wait {
-		return "stopping all drivers" + hintWait, nil
-	}
-	isDriver := func(job api.JobView) bool { return job.ClusterDriver != nil }
-	return "killed all drivers", k.awaitStopping(isDriver) //nolint:contextcheck // see await
-}
-
 //nolint:contextcheck // the prompt must not count against --timeout
 func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string, yes bool) (string, error) {
 	targets, err := confirmUserTargets(ctx, s, k.c, user, yes)
 	if err != nil {
 		return "", err
 	}
-	text := user + " has no active work"
+	text := user + " has no active jobs"
 	if len(targets) > 0 {
-		afterPrompt, cancel := context.WithTimeout(k.cmd.Context(), k.timeout())
+		afterPrompt, cancel := context.WithTimeout(k.cmd.Context(), cmdutil.TimeoutOf(k.cmd))
 		defer cancel()
 		text, err = k.killTargets(afterPrompt, targets)
 	}
 	if err != nil || !k.wait {
 		return text, err
 	}
-	return text, k.awaitStopping(func(job api.JobView) bool { return job.User == user })
+	return text, k.awaitStopping(user)
 }
 
 // killTargets continues after a target that cannot be killed, usually because it has just terminated. With --wait
@@ -165,8 +141,11 @@ func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string,
 	var errs []error
 	for _, v := range targets {
 		err := v.kill(ctx, k.reason)
-		if k.wait && errors.Is(err, model.ErrEnded) {
+		if errors.Is(err, model.ErrEnded) {
 			v.was, err = cmp.Or(v.was, "terminated"), nil
+			if !k.wait {
+				err = fmt.Errorf("cannot kill %s: it is already %s", v.id, v.was)
+			}
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -209,36 +188,29 @@ func (v killTarget) hasStopped(ctx context.Context, c *cmdutil.Session) bool {
 	if v.hadProcesses {
 		return false
 	}
-	job, err := c.Job(ctx, api.JobRequest{ID: v.id, Merge: true, Strong: true}) // one may have been placed since
+	job, err := c.Job(ctx, api.JobRequest{ID: v.id, Strong: true}) // one may have been placed since
 	return err == nil && job.Terminal && job.Stopping == 0
-}
-
-func (k *killer) timeout() time.Duration {
-	timeout, _ := k.cmd.Flags().GetDuration("timeout")
-	return timeout
 }
 
 // await calls wait with a context of its own, which has no deadline unless --timeout was passed.
 func (k *killer) await(wait func(context.Context) error) error {
-	flags := cmdutil.ClusterFlags{Timeout: k.timeout()}
+	flags := cmdutil.ClusterFlags{Timeout: cmdutil.TimeoutOf(k.cmd)}
 	ctx, cancel := flags.WaitContext(k.cmd)
 	defer cancel()
 	err := wait(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return &cmdutil.ExitError{
-			Code: cmdutil.ExitTimeout,
-			Err:  fmt.Errorf("processes may still run %s after the kill: %w", flags.Timeout, err),
-		}
+		err = fmt.Errorf("processes may still run %s after the kill: %w", model.FormatDuration(flags.Timeout), err)
+		return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
 	}
 	return err
 }
 
-// awaitStopping waits for the matching jobs whose processes are stopping, also if they were killed earlier.
-func (k *killer) awaitStopping(matches func(api.JobView) bool) error {
+// awaitStopping waits for a user's jobs whose processes are stopping, also if they were killed earlier.
+func (k *killer) awaitStopping(user string) error {
 	return k.await(func(ctx context.Context) error {
 		var list api.JobsResponse
 		err := k.c.ReadCurrent(ctx, func() (err error) {
-			list, err = k.c.Jobs(ctx, api.JobsRequest{Ended: true, Merge: true})
+			list, err = k.c.Jobs(ctx, api.JobsRequest{All: true, User: user, Stopping: true, Brief: true})
 			return err
 		})
 		if err != nil {
@@ -248,8 +220,7 @@ func (k *killer) awaitStopping(matches func(api.JobView) bool) error {
 		for _, job := range list.Jobs {
 			killing := job.ClusterDriver != nil && job.ClusterDriver.State == driverstate.Killing
 			lingers := job.Terminal && job.Stopping > 0
-			stopping := killing || lingers
-			if stopping && matches(job) {
+			if killing || lingers {
 				ids = append(ids, job.ID)
 			}
 		}
@@ -268,7 +239,7 @@ func awaitStopped(ctx context.Context, c *cmdutil.Session, ids []model.JobID) er
 	return nil
 }
 
-// confirmUserTargets lists a user's work, and asks whether to kill it.
+// confirmUserTargets lists a user's jobs, and asks whether to kill them.
 func confirmUserTargets(
 	ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, user string, yes bool,
 ) (targets []killTarget, err error) {
@@ -280,14 +251,14 @@ func confirmUserTargets(
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
-	t := cmdutil.NewTable(s.Err, "ID", "NAME")
+	t := cmdutil.NewTable(s.Err, "ID", "NAME").Abbreviate("NAME")
 	for _, w := range list {
 		t.Row(w.ID, w.Name)
 		kill := func(ctx context.Context, why string) error { return c.KillWork(ctx, w, why) }
 		targets = append(targets, killTarget{id: w.ID, kill: kill})
 	}
 	_ = t.Flush()
-	return targets, cmdutil.Confirm(s, yes, "kill --user", "Kill this work?")
+	return targets, cmdutil.Confirm(s, yes, "kill --user", "Kill these jobs?")
 }
 
 // killTarget is a resolved job or executor.
@@ -313,19 +284,21 @@ func cutProcess(text string) (job, number string, found bool) {
 	return text[:i], text[i+1:], true
 }
 
-// findJobOrParent looks up the job of an argument that seems to name a process of the job parent. If the whole text
-// is the name of a job, such as "etl/2", that one wins. parent may be the whole text.
+// findJobOrParent looks up the job of an argument, req.ID, that seems to name a process of the job parent. If the whole
+// text is the name of a job, such as "etl/2", that one wins. parent may be the whole text.
 func findJobOrParent(
-	ctx context.Context, c jobReader, text, parent string,
+	ctx context.Context, c jobReader, req api.JobRequest, parent string,
 ) (job api.JobView, wholeText bool, err error) {
-	if _, notID := model.JobID(parent).Number(); notID != nil && parent != text {
-		job, err = c.Job(ctx, api.JobRequest{ID: text, Merge: true})
+	wholeText = parent == req.ID
+	if _, notID := model.JobID(parent).Number(); notID != nil && !wholeText {
+		job, err = c.Job(ctx, req)
 		if !errors.Is(err, model.ErrNotFound) {
 			return job, true, err
 		}
 	}
-	job, err = c.Job(ctx, api.JobRequest{ID: parent, Merge: true})
-	return job, parent == text, err
+	req.ID = parent
+	job, err = c.Job(ctx, req)
+	return job, wholeText, err
 }
 
 // jobReader is the part of client.Client that looks up a job.
@@ -336,7 +309,7 @@ type jobReader interface {
 // findTarget resolves JOB or JOB/N.
 func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarget, error) {
 	id, number, single := cutProcess(text)
-	job, wholeText, err := findJobOrParent(ctx, c, text, id)
+	job, wholeText, err := findJobOrParent(ctx, c, api.JobRequest{ID: text, Unique: true}, id)
 	if err != nil {
 		return killTarget{}, err
 	}
@@ -379,10 +352,13 @@ func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (killT
 	}
 	found := job.Executors[i]
 	target := killTarget{id: ref.String(), hadProcesses: true}
+	if found.Terminal {
+		target.was = found.ShownState()
+	}
 	target.awaitExit = func(ctx context.Context) error { return c.WaitExited(ctx, ref) }
 	target.kill = func(ctx context.Context, why string) error {
 		if found.Terminal {
-			return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, found.State)
+			return model.ErrEnded
 		}
 		req := api.KillExecutorsRequest{App: ref.Job, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
 		return c.KillExecutors(ctx, req)

@@ -25,8 +25,11 @@ const (
 // errLocalWrite marks a failure to write to the local stdout or stderr.
 var errLocalWrite = errors.New("write output")
 
-// errTailRead ends the search of a log that grows while it is read.
+// errTailRead ends a read that has got what it wanted. The log may be longer, or grow while it is read.
 var errTailRead = errors.New("the requested tail has been read")
+
+// errNearHeader ends a read that may have started within the worker's header, which is to be omitted.
+var errNearHeader = errors.New("the read starts near the header")
 
 // fatal reports whether a read error would also occur for every other executor.
 func fatal(err error) bool {
@@ -46,12 +49,14 @@ type logPrinter struct {
 	c              logReader
 	stdout, stderr io.Writer // nil if not selected
 	notices        io.Writer
-	tail           int64
+	waitHint       string // follows the first notice that a followed job is waiting
+	tail           logTail
+	endLines       bool           // end a last line that has no newline
 	bare           bool           // omit the worker's header from stderr
 	pattern        *regexp.Regexp // if set, print only the lines that match, with their process and stream
 
 	incomplete atomic.Bool // a log was missing or truncated
-	cut        atomic.Bool // a searched log was longer than tail
+	cut        atomic.Bool // a searched log was longer than tail.bytes
 	slots      followSlots
 }
 
@@ -77,7 +82,7 @@ func (l *logPrinter) missing(e api.ExecutorView, err error) {
 }
 
 func refOf(e api.ExecutorView) model.ExecutorRef {
-	return model.ExecutorRef{Job: e.App, Executor: e.ID}
+	return model.ExecutorRef{Job: e.Job, Executor: e.ID}
 }
 
 // logCopy is the progress of copying one stream of one executor.
@@ -88,6 +93,10 @@ type logCopy struct {
 	lines bool   // write only whole lines
 	bare  bool   // the header is still to be removed
 	held  []byte // not written yet
+	tail  logTail
+	end   int64 // where the lines of tail end; valid after seekTail
+
+	headerEnd int64 // output before this offset is dropped; set only if the read does not start at 0
 
 	// Only for a search.
 	matcher  *lineMatcher // it is also w
@@ -95,15 +104,15 @@ type logCopy struct {
 }
 
 // copies returns a logCopy for each selected stream of e.
-func (l *logPrinter) copies(e api.ExecutorView, tail int64) []*logCopy {
+func (l *logPrinter) copies(e api.ExecutorView, tail logTail) []*logCopy {
 	var out []*logCopy
 	if l.stdout != nil {
-		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStdout, Offset: -tail}
-		out = append(out, &logCopy{l: l, w: l.stdout, req: req})
+		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStdout, Offset: -tail.bytes}
+		out = append(out, &logCopy{l: l, w: l.stdout, req: req, tail: tail})
 	}
 	if l.stderr != nil {
-		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail}
-		out = append(out, &logCopy{l: l, w: l.stderr, req: req, bare: l.bare})
+		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail.bytes}
+		out = append(out, &logCopy{l: l, w: l.stderr, req: req, tail: tail, bare: l.bare})
 	}
 	if l.pattern != nil {
 		for _, c := range out {
@@ -118,7 +127,11 @@ func (l *logPrinter) copies(e api.ExecutorView, tail int64) []*logCopy {
 // print copies what e has written so far: stdout, then stderr.
 func (l *logPrinter) print(ctx context.Context, e api.ExecutorView) error {
 	for _, c := range l.copies(e, l.tail) {
-		err := l.c.ReadLog(ctx, c.req, c.add)
+		c.lines = l.endLines
+		if err := c.seekTail(ctx); err != nil {
+			return err
+		}
+		err := c.read(ctx)
 		if errors.Is(err, errTailRead) {
 			err = nil
 		}
@@ -127,6 +140,58 @@ func (l *logPrinter) print(ctx context.Context, e api.ExecutorView) error {
 		}
 	}
 	return nil
+}
+
+// seekTail moves the request to the start of the lines that --tail selects, if it selects lines.
+func (c *logCopy) seekTail(ctx context.Context) (err error) {
+	if c.tail.byLines {
+		c.req.Offset, c.end, err = findTail(ctx, c.l.c, c.req, c.tail.lines)
+	}
+	return err
+}
+
+// followOnce reads the stream until it ends or fails. Only its first successful start applies --tail.
+func (c *logCopy) followOnce(ctx context.Context) error {
+	// A process that has not started has no log yet, and all of its output will be new.
+	if err := c.seekTail(ctx); err != nil && !errors.Is(err, model.ErrNotFound) {
+		return err
+	}
+	c.tail.byLines = false
+	return c.read(ctx)
+}
+
+// read copies the stream from the offset of the request. The rest of a header cannot be told from a program's output,
+// so a read that may start within the header first looks up where that ends.
+func (c *logCopy) read(ctx context.Context) error {
+	err := c.l.c.ReadLog(ctx, c.req, c.add)
+	if !errors.Is(err, errNearHeader) {
+		return err
+	}
+	chunks, err := readWindow(ctx, c.l.c, c.req, 0, maxLineBytes)
+	if err != nil {
+		return err
+	}
+	var start []byte
+	for _, chunk := range chunks {
+		if chunk.Offset == int64(len(start)) { // nothing before it has been deleted
+			start = append(start, chunk.Data...)
+		}
+	}
+	rest, _ := cutHeader(start)
+	c.headerEnd, c.bare = int64(len(start)-len(rest)), false
+	return c.l.c.ReadLog(ctx, c.req, c.add)
+}
+
+// cutHeader removes the worker's header from the start of stderr. partial reports that data has only a part of it.
+func cutHeader(data []byte) (rest []byte, partial bool) {
+	if !bytes.HasPrefix(data, []byte(api.LogHeaderStart)) {
+		return data, false
+	}
+	_, rest, complete := bytes.Cut(data, []byte("\n"+api.LogHeaderRule+"\n"))
+	if !complete {
+		return data, true
+	}
+	return rest, false
 }
 
 // follow copies the stream until its executor exits. It outlasts a restart of the worker, and gives
@@ -140,7 +205,7 @@ func (c *logCopy) follow(ctx context.Context, exited <-chan struct{}) error {
 			last = true
 		default:
 		}
-		err := c.l.c.ReadLog(ctx, c.req, c.add)
+		err := c.followOnce(ctx)
 		if !last && errors.Is(err, model.ErrUnavailable) && retry.Sleep(ctx, workerRetry) == nil {
 			continue
 		}
@@ -168,15 +233,32 @@ func (c *logCopy) flush() error {
 
 // add handles the next chunk of the stream.
 func (c *logCopy) add(chunk api.LogChunk) error {
-	if c.matcher == nil {
-		return c.write(chunk)
+	mayBeInHeader := chunk.Offset > 0 && chunk.Offset < maxLineBytes && !chunk.Truncated
+	if c.bare && len(c.held) == 0 && mayBeInHeader {
+		return errNearHeader
 	}
+	if skip := min(c.headerEnd-chunk.Offset, int64(len(chunk.Data))); skip > 0 {
+		chunk.Offset, chunk.Data = chunk.Offset+skip, chunk.Data[skip:]
+	}
+	hasGrown := c.tail.byLines && cutChunk(&chunk, c.end)
+	write := c.write
+	if c.matcher != nil {
+		write = c.search
+	}
+	if err := write(chunk); err != nil || !hasGrown {
+		return err
+	}
+	return errTailRead
+}
+
+// search is write for a stream that has a matcher.
+func (c *logCopy) search(chunk api.LogChunk) error {
 	startsLate := c.req.Offset < 0 && chunk.Offset > 0 && !chunk.Truncated
 	if startsLate {
 		reported := c.l.cut.Swap(true)
 		if c.req.Follow && !reported { // it may run for long, so it cannot report at its end
 			c.l.noticef("warning: the search starts %s before the end of longer logs, such as %s/%s; "+
-				"to search all output, use --tail all", formatTail(-c.req.Offset), c.req.Ref, c.req.Stream)
+				"to search all output, use --tail all", formatBytes(-c.req.Offset), c.req.Ref, c.req.Stream)
 		}
 	}
 	if chunk.Truncated { // a match must not span the gap
@@ -188,7 +270,7 @@ func (c *logCopy) add(chunk api.LogChunk) error {
 		return err
 	}
 	c.received += int64(len(chunk.Data))
-	if !c.req.Follow && c.l.tail > 0 && c.received > c.l.tail {
+	if !c.req.Follow && c.tail.bytes > 0 && c.received > c.tail.bytes {
 		return errTailRead
 	}
 	return nil
@@ -205,16 +287,14 @@ func (c *logCopy) write(chunk api.LogChunk) error {
 		c.l.noticef("warning: %s of %s may lack its end: "+
 			"the worker became unavailable before it had archived everything", c.req.Stream, c.req.Ref)
 	}
-	c.req.Offset = chunk.Offset + int64(len(chunk.Data))
+	c.req.Offset = chunkEnd(chunk)
 	c.held = append(c.held, chunk.Data...)
-	if c.bare && bytes.HasPrefix(c.held, []byte(api.LogHeaderStart)) {
-		_, rest, complete := bytes.Cut(c.held, []byte("\n"+api.LogHeaderRule+"\n"))
-		if !complete && len(c.held) < maxLineBytes {
+	if c.bare {
+		rest, partial := cutHeader(c.held)
+		if partial && len(c.held) < maxLineBytes {
 			return nil
 		}
-		if complete {
-			c.held = rest
-		}
+		c.held = rest
 	}
 	c.bare = false
 	n := len(c.held)

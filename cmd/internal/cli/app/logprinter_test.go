@@ -28,7 +28,7 @@ func TestLogs_ReportsMissingAndTruncatedOutput(t *testing.T) {
 		}
 		return w(api.LogChunk{Data: []byte("rest\n"), Truncated: true})
 	})}
-	p := progress{id: "a", evicted: 1, job: true, executors: []api.ExecutorView{{App: "a", ID: 1, JobIndex: 5, Worker: "w", State: model.ExecutorExited}}}
+	p := progress{id: "a", evicted: 1, job: true, executors: []api.ExecutorView{{Job: "a", ID: 1, JobIndex: 5, Worker: "w", State: model.ExecutorExited}}}
 	if err := l.printAll(t.Context(), &out, p, selection{}, time.Minute); err != nil || !l.incomplete.Load() {
 		t.Errorf("error %v, incomplete %t; want nil, true", err, l.incomplete.Load())
 	}
@@ -44,12 +44,12 @@ func TestLogs_ReportsMissingAndTruncatedOutput(t *testing.T) {
 type lostAttempt struct{ waiter }
 
 func (lostAttempt) WaitJob(_ context.Context, id model.JobID, after uint64) (api.JobView, error) {
-	v := api.JobView{ID: id, StartedAt: "now", ChangeIndex: 1, Batch: &api.BatchView{}, Executors: []api.ExecutorView{{App: id, Worker: "w1", PID: 1}}}
+	v := api.JobView{ID: id, StartedAt: "now", ChangeIndex: 1, Batch: &api.BatchView{}, Executors: []api.ExecutorView{{Job: id, Worker: "w1", PID: 1}}}
 	if after > 0 {
 		<-time.After(time.Minute)
 		v.Terminal, v.ChangeIndex = true, 2
 		v.Executors[0].State, v.Executors[0].Terminal = model.ExecutorLost, true
-		v.Executors = append(v.Executors, api.ExecutorView{App: id, ID: 1, Worker: "w2", Terminal: true, Cause: model.CauseClean})
+		v.Executors = append(v.Executors, api.ExecutorView{Job: id, ID: 1, Worker: "w2", Terminal: true, Cause: model.CauseClean})
 	}
 	return v, nil
 }
@@ -94,7 +94,7 @@ func (s wideService) WaitJob(_ context.Context, id model.JobID, after uint64) (a
 	}
 	for i := range s.executors {
 		v.Executors = append(v.Executors, api.ExecutorView{
-			App: id, ID: model.ExecutorID(i), Worker: model.WorkerID(fmt.Sprint("w", i%s.workers)), PID: 1,
+			Job: id, ID: model.ExecutorID(i), Worker: model.WorkerID(fmt.Sprint("w", i%s.workers)), PID: 1,
 			Terminal: v.Terminal, Cause: model.CauseClean,
 		})
 	}

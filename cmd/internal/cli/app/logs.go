@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,20 +19,21 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-const logsHelp = `Print the output of a job, from its workers or the log archive. JOB is an ID, a
-prefix of one, or a name. The remote stdout and stderr go to the local ones.
+const logsHelp = `Print the output of a job, from its workers or the log archive. The remote stdout
+and stderr go to the local ones. Output that is missing or truncated is reported,
+and the exit code is then 1.
 
-  APP            all executors of an application
-  APP/N          executor N
-  DRIVER         the latest attempt of a driver in cluster mode
-  DRIVER/N       attempt N
-  ID/N/stderr    one stream of that process
+` + jobArgumentHelp + `
 
-The name of a job in cluster mode stands for its driver. Output that is missing
-or truncated is reported, and the exit code is then 1.
+  JOB             all executors, or in cluster mode the driver's latest attempt
+  JOB/N           executor N, or in cluster mode attempt N of the driver
+  JOB/N/stderr    one stream of that process
+
+For the executors of a job in cluster mode, use the ID of its Spark application,
+which "hearth job show" prints, in place of JOB.
 
 With --follow, logs waits for the launch, includes retries and new executors,
-and returns when the application, driver or selected executor has terminated.
+and returns when the job or the selected process has terminated.
 Lines from concurrent executors are interleaved. It follows at most 512 executors
 concurrently, and 16 per worker. The others wait until one of those exits.
 
@@ -44,9 +44,9 @@ with (?i) to ignore case.
 
 A search reads at most 2,000 processes and 1 GiB. It prefers failed, running and
 new processes, and gives the end of each log an equal share. It says on stderr
-what it has left out. --tail replaces this bound: it searches that much of every
-process. The exit code is 0 if a line matches, 1 if none does, and 255 if none
-does but the search was incomplete.`
+what it has left out. --tail N searches the last N lines of every log instead, and
+--tail all searches everything. The exit code is 0 if a line matches, 1 if none
+does, and 255 if none does but the search was incomplete.`
 
 type logFlags struct {
 	cluster        cmdutil.ClusterFlags
@@ -62,7 +62,7 @@ func NewLogs(s cmdutil.Streams) *cobra.Command {
 		Use:   "logs JOB[/N]",
 		Short: "Print or search the output of a job",
 		Long:  logsHelp,
-		Example: "  hearth logs -f app-20261130061500-0003\n" +
+		Example: "  hearth logs --follow --tail 20 nightly-etl\n" +
 			"  hearth logs --stderr app-20261130061500-0003/0\n" +
 			"  hearth logs --grep '(?i)exception|error' nightly-etl",
 		Args: cobra.ExactArgs(1),
@@ -74,7 +74,8 @@ func NewLogs(s cmdutil.Streams) *cobra.Command {
 	fs.StringVar(&f.grep, "grep", "", "search all processes of the job for this regular expression")
 	fs.BoolVar(&f.stdout, "stdout", false, "only print stdout")
 	fs.BoolVar(&f.stderr, "stderr", false, "only print stderr")
-	fs.StringVar(&f.tail, "tail", "", "read only the end of each log: bytes, a size such as 64k or 16m, or all")
+	fs.StringVar(&f.tail, "tail", "",
+		"`number` of lines to read from the end of each log, or all; with --follow, 0 prints only new output")
 	return cmd
 }
 
@@ -109,6 +110,7 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 
 	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
 	s = serialized(s)
+	noteChosenJob(s.Err, target.text, target.job)
 	if options.follow {
 		stop := reportStalls(ctx, c, s, target.named.id)
 		defer stop()
@@ -124,7 +126,7 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 type logOptions struct {
 	follow  bool
 	stream  api.LogStream // "" selects stdout and stderr
-	tail    int64         // in bytes; 0 reads all
+	tail    logTail
 	hasTail bool
 	timeout time.Duration
 }
@@ -165,26 +167,8 @@ func (o logOptions) countStreams() int {
 	return 1
 }
 
-// parseTail returns the value of --tail in bytes, or 0 for the whole log.
-func parseTail(text string) (int64, error) {
-	if text == "" || text == "all" {
-		return 0, nil
-	}
-	digits, unit := strings.ToLower(text), int64(1)
-	for i, suffix := range []string{"k", "m", "g"} {
-		if rest, ok := strings.CutSuffix(strings.ToLower(text), suffix); ok {
-			digits, unit = rest, 1<<(10*(i+1))
-		}
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64/unit {
-		return 0, cmdutil.Usagef("--tail %s: must be a number of bytes, a size such as 64k or 16m, or all", text)
-	}
-	return n * unit, nil
-}
-
-// formatTail formats a positive number of bytes in the largest exact unit.
-func formatTail(n int64) string {
+// formatBytes formats a positive number of bytes in the largest exact unit.
+func formatBytes(n int64) string {
 	for i, unit := range slices.Backward([]string{"KiB", "MiB", "GiB"}) {
 		if size := int64(1) << (10 * (i + 1)); n%size == 0 {
 			return fmt.Sprintf("%d %s", n/size, unit)
@@ -218,7 +202,8 @@ func parseLogArgument(text string) (logArgument, error) {
 
 // logTarget is a resolved logArgument.
 type logTarget struct {
-	job api.JobView // merged
+	text string // what the user has called the job
+	job  api.JobView
 	// named is the application or the driver that the argument names, and to which chosen applies.
 	named  progress
 	chosen selection
@@ -230,14 +215,14 @@ func (t logTarget) wholeClusterJob() bool { return t.job.ClusterDriver != nil &&
 func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.Duration) (logTarget, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	job, wholeText, err := findJobOrParent(ctx, c, a.text, a.job)
+	job, wholeText, err := findJobOrParent(ctx, c, api.JobRequest{ID: a.text}, a.job)
 	if err != nil {
 		return logTarget{}, err
 	}
 	if wholeText {
 		a.job, a.chosen = a.text, selection{}
 	}
-	target := logTarget{job: job, named: progressOf(job), chosen: a.chosen}
+	target := logTarget{text: a.job, job: job, named: progressOf(job), chosen: a.chosen}
 	if job.ClusterDriver == nil {
 		return target, nil
 	}
@@ -248,7 +233,7 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 	if id == "" {
 		return target, nil
 	}
-	app, err := c.Job(ctx, api.JobRequest{ID: string(id)})
+	app, err := c.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
 	if err != nil {
 		return logTarget{}, err
 	}
@@ -289,13 +274,14 @@ func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOpti
 	} else if n := len(p.executors); n > 0 && model.IsDriver(model.JobID(p.id)) {
 		chosen.first = p.executors[n-1].ID
 	}
-	out := &logPrinter{c: c, notices: s.Err, tail: o.tail}
+	out := &logPrinter{c: c, notices: s.Err, tail: o.tail, bare: o.tail.byLines}
 	out.stdout, out.stderr = o.selectStreams(s.Out, s.Err)
 	if o.follow {
+		chosen.allNew = !p.placed
 		v, err := follow(ctx, c, out, p.id, chosen)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
-			err = fmt.Errorf("%s is still running after %s", what, o.timeout)
+			err = fmt.Errorf("%s is still running after %s", what, model.FormatDuration(o.timeout))
 			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
 		case err != nil:
 			return err
@@ -345,6 +331,7 @@ func (l *logPrinter) printAll(
 	if len(list) == 0 {
 		return noProcesses(p, chosen)
 	}
+	l.endLines = len(list) > 1 // the next heading must begin a line
 	for _, e := range list {
 		if len(list) > 1 {
 			_, _ = fmt.Fprintf(headings, "==> %s <==\n", p.describe(e))

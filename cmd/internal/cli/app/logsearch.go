@@ -43,7 +43,7 @@ type searchClient interface {
 	waiter
 	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
 	Staleness(ctx context.Context) (api.Staleness, error)
-	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
+	Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error)
 	Settings(ctx context.Context) (model.Settings, error)
 }
 
@@ -54,7 +54,7 @@ type logSearch struct {
 	pattern *regexp.Regexp
 	options logOptions
 
-	tail    int64 // of each log, or 0 for all of it
+	tail    logTail
 	matched atomic.Bool
 
 	mu       sync.Mutex
@@ -62,7 +62,7 @@ type logSearch struct {
 
 	// What was searched. Only the process whose turn it is to print may change these.
 	searched   int
-	cut        []model.ExecutorRef // processes with a log longer than tail
+	cut        []model.ExecutorRef // processes with a log longer than tail.bytes
 	incomplete int                 // processes with missing output
 
 	appsExpired bool // the job may have had applications of which no record is left
@@ -88,7 +88,7 @@ func (g *logSearch) run(ctx context.Context, target logTarget) error {
 	g.tail = g.options.tail
 	if !g.options.hasTail {
 		list, omitted = preferProcesses(list, searchProcesses)
-		g.tail = shareOfSearch((len(all) - len(omitted)) * g.options.countStreams())
+		g.tail.bytes = shareOfSearch((len(all) - len(omitted)) * g.options.countStreams())
 	}
 	err = g.searchAll(ctx, list)
 	g.report(list, omitted)
@@ -102,16 +102,16 @@ func (g *logSearch) run(ctx context.Context, target logTarget) error {
 		incomplete = incomplete || out.incomplete.Load()
 	}
 
-	cutByDefault := cut && !g.options.hasTail // output before --tail was not asked for
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		err = fmt.Errorf("the search of %s has not ended after %s", parts[0].id, g.options.timeout)
+		timeout := model.FormatDuration(g.options.timeout)
+		err = fmt.Errorf("the search of %s has not ended after %s", parts[0].id, timeout)
 		return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
 	case err != nil:
 		return faultCode(true, err)
 	case g.matched.Load():
 		return nil
-	case incomplete || cutByDefault:
+	case incomplete || cut:
 		return faultCode(true, errors.New("no match, but not everything was searched; see the warnings above"))
 	}
 	return cmdutil.Exit(cmdutil.ExitFailed)
@@ -135,7 +135,7 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 		group.Go(func() error {
 			ctx, cancel := context.WithTimeout(groupCtx, g.options.timeout)
 			defer cancel()
-			app, err := g.c.Job(ctx, api.JobRequest{ID: string(id)})
+			app, err := g.c.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
 			if errors.Is(err, model.ErrNotFound) {
 				parts[1+i] = progress{id: string(id), terminal: true}
 				return nil
@@ -172,14 +172,14 @@ func (g *logSearch) earlierAppsExpired(ctx context.Context, user, startedAt stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.options.timeout)
 	defer cancel()
-	history, err := g.c.History(ctx, api.HistoryRequest{User: user, Page: api.Page{PageSize: 1}})
+	history, err := g.c.Jobs(ctx, api.JobsRequest{All: true, User: user, Page: api.Page{PageSize: 1}})
 	if err != nil {
 		return false, err
 	}
 	if history.OldestAt != "" && history.OldestAt < startedAt {
 		return false, nil
 	}
-	if history.Full {
+	if history.HistoryFull {
 		return true, nil
 	}
 	settings, err := g.c.Settings(ctx)
@@ -311,7 +311,7 @@ func (g *logSearch) report(list, omitted []process) {
 	}
 	if n := len(g.cut); n > 0 {
 		warn("searched only the last %s of each log, which omits earlier output of %d of %d processes, such as %s",
-			formatTail(g.tail), n, g.searched, g.cut[0])
+			formatBytes(g.tail.bytes), n, g.searched, g.cut[0])
 	}
 	if len(omitted) > 0 || len(g.cut) > 0 {
 		_, _ = fmt.Fprintln(g.s.Err, "hearth: to search all output of all processes, use --tail all")
@@ -328,7 +328,7 @@ func (g *logSearch) follow(ctx context.Context, out *logPrinter, target logTarge
 		}
 		started[p.id] = true
 		chosen := target.chosen
-		chosen.except = p.terminatedIDs()
+		chosen.except, chosen.allNew = p.terminatedIDs(), !p.placed
 		hasActive := slices.ContainsFunc(p.executors, func(e api.ExecutorView) bool { return !e.Terminal })
 		if !p.terminal || hasActive || chosen.only {
 			group.Go(func() error {
@@ -346,7 +346,7 @@ func (g *logSearch) follow(ctx context.Context, out *logPrinter, target logTarge
 				return err
 			}
 			var err error
-			job, err = g.c.Job(ctx, api.JobRequest{ID: string(job.ID), Merge: true})
+			job, err = g.c.Job(ctx, api.JobRequest{ID: string(job.ID)})
 			if err != nil {
 				return err
 			}
@@ -412,7 +412,7 @@ func (r idleTimeoutReader) ReadLog(ctx context.Context, req api.LogRequest, w fu
 		return w(chunk)
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errLogIdle) {
-		return fmt.Errorf("%w for %s", errLogIdle, r.timeout)
+		return fmt.Errorf("%w for %s", errLogIdle, model.FormatDuration(r.timeout))
 	}
 	return err
 }

@@ -27,12 +27,12 @@ type fakeJob struct {
 	driver   func() api.DriverView // nil unless the job is in cluster mode
 	apps     []api.JobView
 	noMaster bool
-	history  api.HistoryView
+	history  api.JobsResponse
 }
 
-func (j *fakeJob) History(_ context.Context, req api.HistoryRequest) (api.HistoryView, error) {
+func (j *fakeJob) Jobs(_ context.Context, req api.JobsRequest) (api.JobsResponse, error) {
 	if req.User == "ann" { // she has few records, whatever others have
-		return api.HistoryView{OldestAt: j.history.OldestAt}, nil
+		return api.JobsResponse{OldestAt: j.history.OldestAt}, nil
 	}
 	return j.history, nil
 }
@@ -48,7 +48,7 @@ func (j *fakeJob) Job(_ context.Context, req api.JobRequest) (api.JobView, error
 		return api.JobView{}, model.ErrNotFound
 	case j.driver == nil:
 		return j.apps[0], nil
-	case req.Merge || model.IsDriver(model.JobID(req.ID)):
+	case !req.RecordOnly || model.IsDriver(model.JobID(req.ID)):
 		d := j.driver()
 		return api.JobView{ID: d.ID, Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
 	}
@@ -56,7 +56,7 @@ func (j *fakeJob) Job(_ context.Context, req api.JobRequest) (api.JobView, error
 }
 
 func (j *fakeJob) WaitJob(ctx context.Context, id model.JobID, _ uint64) (api.JobView, error) {
-	return j.Job(ctx, api.JobRequest{ID: string(id)})
+	return j.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
 }
 
 func (j *fakeJob) Staleness(context.Context) (api.Staleness, error) {
@@ -94,7 +94,7 @@ func (j *fakeJob) logs(t *testing.T, text string, f logFlags) (code int, stdout,
 }
 
 func exited(owner model.JobID, id int) api.ExecutorView {
-	return api.ExecutorView{App: owner, ID: model.ExecutorID(id), Worker: "w", PID: 1, Terminal: true, Cause: model.CauseClean}
+	return api.ExecutorView{Job: owner, ID: model.ExecutorID(id), Worker: "w", PID: 1, Terminal: true, Cause: model.CauseClean}
 }
 
 // endedApp has n executors, and the records of the last kept ones.
@@ -228,7 +228,7 @@ func TestSearch_StatesItsBound(t *testing.T) {
 		{"a", "", cmdutil.ExitFault, "limited to"},
 		{"a/700", "", cmdutil.ExitFault, "last 512 MiB"},
 		{"a/701", "", 1, ""},
-		{"a", "16m", 1, "last 16 MiB of each log, which omits earlier output of 1 of 2500"},
+		{"a", "1", 1, ""},
 		{"a", "all", 1, ""},
 	} {
 		code, _, stderr := job.logs(t, tc.arg, logFlags{grep: "absent", tail: tc.tail})
@@ -246,7 +246,7 @@ func TestSearch_StopsAtTheTailOfAGrowingLog(t *testing.T) {
 			}
 		}
 	}}
-	if code, _, stderr := job.logs(t, "a", logFlags{grep: "n", tail: "1k"}); code != 1 || stderr != "" {
+	if code, _, stderr := job.logs(t, "a", logFlags{grep: "n", tail: "1000"}); code != 1 || stderr != "" {
 		t.Errorf("got exit code %d and %q, want 1 and no warning", code, stderr)
 	}
 }
@@ -346,7 +346,7 @@ func TestSearch_WarnsOfExpiredApplications(t *testing.T) {
 	} {
 		app := endedApp("app-11", 1, 1)
 		app.SubmittedAt, app.User = hoursAgo(tc.app), tc.user
-		job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{app}, history: api.HistoryView{Full: tc.full, OldestAt: hoursAgo(tc.oldest)}}
+		job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{app}, history: api.JobsResponse{HistoryFull: tc.full, OldestAt: hoursAgo(tc.oldest)}}
 		job.driver = func() api.DriverView {
 			return api.DriverView{
 				ID: "driver-1", StartedAt: hoursAgo(tc.driver), Attempt: 1,

@@ -8,75 +8,78 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
 )
 
-// printUsed compares what the active processes use with their allocation. It prints nothing if there are none.
-func printUsed(w io.Writer, used api.UsedView, allocated api.AmountView) {
-	if allocated.Cores == 0 {
-		return
+// processTable lists the executors of a job or the attempts of its driver, after a blank line. title heads the first
+// column. It prints nothing if list is empty.
+func processTable(w io.Writer, job api.JobView, title string, list []api.ExecutorView) error {
+	if len(list) == 0 {
+		return nil
 	}
-	_, _ = fmt.Fprintf(w, "used now    %s of %s, %s of %s memory, %s scratch disk\n",
-		cmdutil.OrDash(cmdutil.UsedCores(used.Cores)), count(allocated.Cores, "allocated core"),
-		cmdutil.OrDash(cmdutil.UsedSize(used.MemoryMiB)), cmdutil.Size(allocated.MemoryMiB),
-		cmdutil.OrDash(cmdutil.UsedSize(used.DiskMiB)))
-	if used.Note != "" {
-		_, _ = fmt.Fprintf(w, "            (%s)\n", safetext.Line(used.Note))
-	}
-}
-
-// executorsTable lists the executors of a job. In cluster mode their numbers are unique only with the application.
-func executorsTable(w io.Writer, job api.JobView) error {
-	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "USED", "MEMORY", "USED", "SCRATCH",
-		"PID", "EXIT", "SIGNAL", "REASON")
-	for _, e := range job.Executors {
-		id, index := fmt.Sprint(e.ID), ""
-		if job.ClusterDriver != nil {
+	_, _ = fmt.Fprintln(w)
+	t := cmdutil.NewTable(w, title, "INDEX", "STATE", "WORKER", "CORES", "MEMORY", "SCRATCH", "PID",
+		"PLACED", "ENDED", "EXIT", "SIGNAL", "REASON").
+		WideOnly("SCRATCH", "PID", "PLACED", "ENDED", "SIGNAL").
+		OmitEmpty("INDEX", "EXIT", "REASON").
+		Shorten("WORKER", "REASON")
+	for _, e := range list {
+		id, index, exitCode := fmt.Sprint(e.ID), "", ""
+		if job.ClusterDriver != nil && !model.IsDriver(e.Job) { // each application numbers its executors from 0
 			id = refOf(e).String()
 		}
 		if job.Batch != nil {
 			index = strconv.Itoa(e.JobIndex)
 		}
-		cores, memory, disk := usedCells(e)
-		t.Row(id, index, e.State, workerCell(e.Worker, e.WorkerName),
-			e.Cores, cores, cmdutil.Size(e.MemoryMiB), memory, disk, e.PID, exitCell(e), e.Signal, e.Reason)
+		if e.Terminal && e.ExitCode >= 0 {
+			exitCode = strconv.Itoa(e.ExitCode)
+		}
+		cores, memory := usedBy(e)
+		t.Row(id, index, e.ShownState(), workerCell(w, e), usedOf(cores, strconv.Itoa(e.Cores)),
+			usedOf(memory, cmdutil.Size(e.MemoryMiB)), cmdutil.UsedSize(e.Used.DiskMiB), unlessZero(e.PID),
+			cmdutil.Time(e.PlacedAt), cmdutil.Time(e.EndedAt), exitCode, unlessZero(e.Signal), e.Reason)
 	}
 	return t.Flush()
 }
 
-// attemptsTable lists the attempts of a cluster-mode driver.
-func attemptsTable(w io.Writer, attempts []api.ExecutorView) error {
-	t := cmdutil.NewTable(w, "ATTEMPT", "STATE", "WORKER", "CORES", "USED", "MEMORY", "USED", "SCRATCH",
-		"PID", "EXIT", "SIGNAL", "PLACED", "ENDED", "REASON")
-	for _, e := range attempts {
-		cores, memory, disk := usedCells(e)
-		t.Row(e.ID, e.State, workerCell(e.Worker, e.WorkerName),
-			e.Cores, cores, cmdutil.Size(e.MemoryMiB), memory, disk, e.PID, exitCell(e), e.Signal,
-			e.PlacedAt, e.EndedAt, e.Reason)
+func unlessZero(n int) string {
+	if n == 0 {
+		return ""
 	}
-	return t.Flush()
+	return strconv.Itoa(n)
 }
 
-// usedCells formats what a process uses now or, after its exit, its mean cores and peak memory. What was not
-// measured is empty.
-func usedCells(e api.ExecutorView) (cores, memory, disk string) {
+// workerCell names the worker of a process. With -o wide, it has the form "ID (NAME)".
+func workerCell(w io.Writer, e api.ExecutorView) string {
+	switch {
+	case e.WorkerName == "":
+		return string(e.Worker)
+	case cmdutil.IsWide(w):
+		return fmt.Sprintf("%s (%s)", e.Worker, e.WorkerName)
+	}
+	return e.WorkerName
+}
+
+// usedBy formats what a process uses now or, after its exit, its mean cores and peak memory. What was not measured is
+// empty.
+func usedBy(e api.ExecutorView) (cores, memory string) {
 	if !e.Terminal {
-		return cmdutil.UsedCores(e.Used.Cores), cmdutil.UsedSize(e.Used.MemoryMiB), cmdutil.UsedSize(e.Used.DiskMiB)
+		return cmdutil.UsedCores(e.Used.Cores), cmdutil.UsedSize(e.Used.MemoryMiB)
 	}
 	if e.MaxRSSMiB == 0 {
-		return "", "", ""
+		return "", ""
 	}
 	placed, placedErr := time.Parse(time.RFC3339, e.PlacedAt)
 	ended, endedErr := time.Parse(time.RFC3339, e.EndedAt)
 	if elapsedMs := ended.Sub(placed).Milliseconds(); placedErr == nil && endedErr == nil && elapsedMs > 0 {
-		cores = "mean " + cmdutil.UsedCores(new(float64(e.CPUMs)/float64(elapsedMs)))
+		cores = cmdutil.UsedCores(new(float64(e.CPUMs) / float64(elapsedMs)))
 	}
-	return cores, "peak " + cmdutil.Size(e.MaxRSSMiB), ""
+	return cores, cmdutil.Size(e.MaxRSSMiB)
 }
 
-func exitCell(e api.ExecutorView) string {
-	if e.Terminal && e.ExitCode >= 0 {
-		return strconv.Itoa(e.ExitCode)
+func usedOf(used, allocated string) string {
+	if used == "" {
+		return allocated
 	}
-	return ""
+	return used + "/" + allocated
 }

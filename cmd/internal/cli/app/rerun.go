@@ -18,19 +18,18 @@ func NewRerun(s cmdutil.Streams) *cobra.Command {
 	var f workFlags
 	cmd := &cobra.Command{
 		Use:   "rerun JOB",
-		Short: "Run a terminated job again",
+		Short: "Run a finished, failed or killed job again",
 		Long: `Run a terminated job again, and print the new job's ID. It has the same settings,
 files, locked libraries and due time, and reads the current secrets. To see what
-will run, use "hearth app JOB --submission".
+will run, use "hearth job show JOB --submission".
 
-JOB is the ID of a driver or an application, a unique prefix of one, or the name of
-one of your own jobs, which selects its latest run. The name of a schedule selects the
-run of its latest due time, even if you have rerun an earlier one since.
+` + jobArgumentHelp + ` The name of a schedule means the run of its latest due time, even if
+you have rerun an earlier one since.
 
 The new job belongs to the same owner. Only the owner and operators may rerun a job.
 
 A job that was submitted with --replace replaces the active version again, so a
-rerun of an earlier version is a rollback. Client-mode Spark applications and those
+rerun of an earlier version is a rollback. Client-mode Spark jobs and those
 of "hearth run" cannot be rerun, because their drivers ran outside the cluster.
 
 By default, rerun returns once the job is placed. With --wait or --follow it behaves
@@ -47,7 +46,7 @@ like "hearth wait", and has its exit codes.`,
 			})
 		},
 	}
-	f.bindWaiting(cmd, "job")
+	f.bindWaiting(cmd)
 	return cmd
 }
 
@@ -69,7 +68,7 @@ func (f *workFlags) startStored(
 
 // printRerun says which due time the new job id has kept, and what it stops.
 func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) {
-	job, err := c.Job(ctx, api.JobRequest{ID: id, Merge: true})
+	job, err := c.Job(ctx, api.JobRequest{ID: id})
 	if err != nil { // the job is submitted, and the wait reports a lasting error
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
@@ -29,15 +28,10 @@ type settings map[string]string
 func settingsOf(v api.SubmissionView) settings {
 	s := settings{"--queue ": v.Queue}
 	for _, o := range processOptions(v.ProcessView) {
-		if o.compared {
-			s["--"+o.flag+" "] = o.value
-		}
+		s["--"+o.flag+" "] = o.value
 	}
 	if v.Supervise {
 		s["--supervise"] = ""
-	}
-	if v.Retries > 0 {
-		s["--retries "] = strconv.Itoa(v.Retries)
 	}
 	for target, name := range v.Secrets {
 		s["--secret "+target+"="] = name

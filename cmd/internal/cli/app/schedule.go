@@ -17,11 +17,10 @@ import (
 func NewSchedule(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "schedule",
-		Short: "List, run, pause and delete scheduled jobs",
+		Short: "Manage jobs that run on a cron schedule (created with submit --schedule)",
 		Long: `A schedule starts a job at the times of a cron expression. To create or update
-one, add --name and --schedule to "hearth submit", "hearth spark submit" or
-"hearth driver submit". It keeps the job's files, and each run reads the current
-secrets.
+one, add --name and --schedule to "hearth spark submit" or "hearth submit", as in the
+first example. The schedule keeps the job's files, and each run reads the current secrets.
 
 Each due time gets one run, or a recorded reason why not. It is skipped while the
 previous run is active. After an outage, only the latest missed time runs. The job
@@ -42,8 +41,8 @@ func newScheduleList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List schedules with their next time and recent outcomes",
-		Long: `List the schedules of all users. NEXT is in the schedule's time zone. PROBLEMS
-says what would keep a run from starting now, such as a deleted secret.
+		Long: `List the schedules of all users. PROBLEMS says what would keep a run from starting
+now, such as a deleted secret. With -o wide, NEXT is a time in the schedule's time zone.
 
 RECENT has one character for each of the last ten entries, with the latest on the
 right. Consecutive due times that did not run for the same reason are one entry.
@@ -61,9 +60,15 @@ One-off jobs and reruns of earlier due times are left out.
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
-		return v, func(w io.Writer) error { return schedulesTable(w, v.Schedules) }, nil
+		return v, func(w io.Writer) error {
+			if len(v.Schedules) == 0 {
+				cmd.PrintErrln("hearth: no schedules; to create one, add --name and --schedule to a submit command")
+				return nil
+			}
+			return schedulesTable(w, v.Schedules)
+		}, nil
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ListCommand(s, cmd, call)
 }
 
 // bindSchedule gives cmd the argument NAME and the flag --user. The result converts the arguments.
@@ -86,8 +91,7 @@ func newScheduleShow(s cmdutil.Streams) *cobra.Command {
 		Use:   "show NAME",
 		Short: "Show a schedule and its runs",
 		Long: fmt.Sprintf(`Show a schedule with its last %d entries, the latest first. An entry is a run, or
-the reason why a due time has none. DUE is in the schedule's time zone, and is "-"
-for a run that a user has started.
+the reason why a due time has none. DUE is in the schedule's time zone.
 
 With --submission, the owner or an operator sees what the schedule runs instead.`, model.MaxRuns),
 		Example: "  hearth schedule show nightly\n  hearth schedule show nightly --user ann --submission",
@@ -101,7 +105,7 @@ With --submission, the owner or an operator sees what the schedule runs instead.
 		v, err := c.Schedule(ctx, ref(args))
 		return v, func(w io.Writer) error { return scheduleTable(w, v) }, err
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ShowCommand(s, cmd, call)
 }
 
 func newScheduleRun(s cmdutil.Streams) *cobra.Command {
@@ -123,7 +127,7 @@ like "hearth wait", and has its exit codes.`,
 			return c.RunSchedule(ctx, ref(args))
 		})
 	}
-	f.bindWaiting(cmd, "job")
+	f.bindWaiting(cmd)
 	return cmd
 }
 

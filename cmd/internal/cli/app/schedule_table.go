@@ -15,13 +15,20 @@ import (
 )
 
 func schedulesTable(w io.Writer, list []api.ScheduleView) error {
-	t := cmdutil.NewTable(w, "NAME", "USER", "SCHEDULE", "NEXT", "LAST", "RECENT", "PROBLEMS")
+	t := cmdutil.NewTable(w, "NAME", "USER", "SCHEDULE", "NEXT", "LAST", "RECENT", "PROBLEMS").
+		OmitEmpty("PROBLEMS").
+		Spare("RECENT", "SCHEDULE", "NEXT").
+		Shorten("SCHEDULE", "PROBLEMS")
 	for _, v := range list {
 		var last model.RunState
 		if i := slices.IndexFunc(v.Runs, func(r api.RunView) bool { return !r.Extra }); i >= 0 {
 			last = v.Runs[i].State
 		}
-		t.Row(v.Name, v.User, formatCron(v), formatNext(v, 1), last, outcomes(v.Runs), strings.Join(v.Problems, "; "))
+		next := formatNext(v, 1)
+		if !cmdutil.IsWide(w) && !v.Paused && len(v.Next) > 0 {
+			next = cmdutil.Time(v.Next[0]).String()
+		}
+		t.Row(v.Name, v.User, formatCron(v), next, last, outcomes(v.Runs), strings.Join(v.Problems, "; "))
 	}
 	return t.Flush()
 }
@@ -44,9 +51,9 @@ func outcomes(runs []api.RunView) string {
 
 func scheduleTable(w io.Writer, v api.ScheduleView) error {
 	line := func(name, value string) {
-		_, _ = fmt.Fprintf(w, "%-13s%s\n", name, safetext.Line(cmdutil.OrDash(value)))
+		cmdutil.Paragraph(w, fmt.Sprintf("%-13s", name), safetext.Line(cmdutil.OrDash(value)))
 	}
-	_, _ = fmt.Fprintf(w, "%s  %s\n", safetext.Line(v.Name), safetext.Line(formatCron(v)))
+	cmdutil.Paragraph(w, "", safetext.Line(v.Name+"  "+formatCron(v)))
 	for _, problem := range v.Problems {
 		line("problem", problem)
 	}
@@ -56,20 +63,26 @@ func scheduleTable(w io.Writer, v api.ScheduleView) error {
 	}
 	line("next", formatNext(v, len(v.Next)))
 	line("notify", v.Notify)
-	line("submitted", v.SubmittedAt)
-	line("last success", v.LastSuccessAt)
+	line("submitted", formatTime(v.SubmittedAt))
+	line("last success", formatTime(v.LastSuccessAt))
 	if len(v.Runs) == 0 {
 		_, err := fmt.Fprintln(w, "\nIt has not run yet.")
 		return err
 	}
 	_, _ = fmt.Fprintln(w)
-	t := cmdutil.NewTable(w, "DUE", "JOB", "STATE", "STARTED", "ELAPSED", "REASON")
+	t := cmdutil.NewTable(w, "DUE", "JOB", "STATE", "STARTED", "ELAPSED", "REASON").
+		WideOnly("STARTED").
+		Shorten("REASON")
+	layout := shortDueLayout
+	if cmdutil.IsWide(w) {
+		layout = dueLayout
+	}
 	for _, r := range v.Runs {
 		elapsed := ""
 		if r.StartedAt != "" {
-			elapsed = age(r.ElapsedMs)
+			elapsed = cmdutil.SpanMs(r.ElapsedMs)
 		}
-		t.Row(formatDueTimes(r), r.ID, r.State, r.StartedAt, elapsed, r.Reason)
+		t.Row(formatDueTimes(r, layout), r.ID, r.State, cmdutil.Time(r.StartedAt), elapsed, r.Reason)
 	}
 	return t.Flush()
 }
@@ -88,26 +101,33 @@ func formatNext(v api.ScheduleView, n int) string {
 	return strings.Join(times, ", ")
 }
 
-// formatDue rewrites a due time with its day of the week, which shows a mistake in a cron expression.
-func formatDue(rfc3339 string) string {
-	due, err := time.Parse(time.RFC3339, rfc3339)
+// Layouts of a due time, in the schedule's time zone. The day of the week shows a mistake in a cron expression.
+const (
+	dueLayout      = "Mon 2006-01-02 15:04 -07:00"
+	shortDueLayout = "Mon Jan 2 15:04"
+)
+
+func formatDue(rfc3339 string) string { return reformatTime(rfc3339, dueLayout) }
+
+func reformatTime(rfc3339, layout string) string {
+	at, err := time.Parse(time.RFC3339, rfc3339)
 	if err != nil {
 		return rfc3339
 	}
-	return due.Format("Mon 2006-01-02 15:04 -07:00")
+	return at.Format(layout)
 }
 
-func formatDueTimes(r api.RunView) string {
-	if r.DueAt == "" {
+func formatDueTimes(r api.RunView, layout string) string {
+	due := reformatTime(r.DueAt, layout)
+	switch {
+	case r.DueAt == "":
 		return "(one-off)"
+	case r.DueCount > 1:
+		return fmt.Sprintf("%s and %d later", due, r.DueCount-1)
+	case r.DueCount == 0:
+		return due + " (by hand)"
 	}
-	if r.DueCount > 1 {
-		return fmt.Sprintf("%s and %d later", formatDue(r.DueAt), r.DueCount-1)
-	}
-	if r.DueCount == 0 {
-		return formatDue(r.DueAt) + " (by hand)"
-	}
-	return formatDue(r.DueAt)
+	return due
 }
 
 // scheduleArguments returns the arguments of `hearth schedule` that select the schedule of a job, for any caller.

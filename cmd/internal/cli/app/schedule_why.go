@@ -32,7 +32,8 @@ func explainSchedule(ctx context.Context, c *cmdutil.Session, name string) (api.
 	}
 	if len(v.Runs) > 0 && v.Runs[0].ID == "" {
 		last := v.Runs[0]
-		add(false, "due %s, %s: %s", formatDueTimes(last), last.State, cmdutil.OrDash(last.Reason))
+		add(false, "the run that was due %s is %s: %s",
+			formatDueTimes(last, dueLayout), last.State, cmdutil.OrDash(last.Reason))
 	}
 	for _, problem := range v.Problems {
 		add(true, "the next run cannot start: %s", problem)

@@ -46,7 +46,7 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 
 // printReplaced says what the new job id replaces, and returns those jobs.
 func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) []model.JobID {
-	job, err := c.Job(ctx, api.JobRequest{ID: id, Merge: true})
+	job, err := c.Job(ctx, api.JobRequest{ID: id})
 	switch {
 	case err != nil: // the job is submitted, and the wait reports a lasting error
 	case len(job.Replaces) == 0:

@@ -33,14 +33,17 @@ type sparkFlags struct {
 	propertiesFile  string
 	extraProperties []string
 	loadDefaults    bool
-	supervise       bool
 	verbose         bool
 	kill, status    string
 }
 
 // NewSpark returns the `hearth spark` command.
 func NewSpark(s cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{Use: "spark", Short: "Configure and submit Apache Spark applications", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "spark",
+		Short: "Submit a Spark job, or manage your Spark Connect server",
+		Args:  cobra.NoArgs,
+	}
 	cmd.AddCommand(newSparkConnect(s), newSparkProperties(s), newSparkSubmit(s))
 	return cmd
 }
@@ -49,16 +52,18 @@ func newSparkSubmit(s cmdutil.Streams) *cobra.Command {
 	var f sparkFlags
 	cmd := &cobra.Command{
 		Use:   "submit [flags] APPLICATION [ARG...]",
-		Short: "Run a Python or JVM Spark application in cluster mode",
-		Long: `Run a Spark application with its driver on a worker, and print the driver ID.
+		Short: "Run a PySpark script or a Spark jar as a job",
+		Long: `Run a Spark application with its driver on a worker, and print the job's ID.
 Unlike spark-submit, this supports Python in cluster mode and needs no local
-Java or Spark. Manage the driver with "hearth driver".
+Java or Spark. Follow the job with "hearth logs", "hearth why" and "hearth job show".
 
 The command line is that of spark-submit. Options override --conf, which
 overrides the properties files. Without --properties-file, spark-defaults.conf
 is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
 the driver receives only the variables that --env names. The cluster's defaults
-("hearth settings get") apply to the properties that you do not set.
+("hearth settings get") apply to the properties that you do not set. The rarer
+options of spark-submit, such as --master, --repositories, --status and --kill, are
+accepted too, with a warning for those that have no effect, such as --num-executors.
 
 APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
 --files and --archives may be local paths, which are sent to the masters
@@ -66,7 +71,7 @@ APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
 a file that is already on the workers.
 
 By default, submit returns once the driver is placed. With --wait it behaves
-like "hearth driver wait".
+like "hearth wait". --retries above 0 implies --supervise.
 
 ` + recurringHelp,
 		Example: "  hearth spark submit --wait --py-files helpers.py etl.py 2026-11-30\n" +
@@ -111,7 +116,7 @@ like "hearth driver wait".
 }
 
 func (f *sparkFlags) bind(cmd *cobra.Command) {
-	f.workFlags.bind(cmd, "driver")
+	f.workFlags.bind(cmd, "no limit with --supervise, otherwise 0")
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
 	fs.StringVar(&f.class, "class", "", "main class of a JVM application (default: from the jar's manifest)")
@@ -122,12 +127,11 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 		"file of Spark properties that overrides earlier files (repeatable)")
 	fs.BoolVar(&f.loadDefaults, "load-spark-defaults", false, "read spark-defaults.conf even with --properties-file")
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the Spark properties")
-	fs.StringVar(&f.kill, "kill", "", "kill the driver with this `ID` instead of submitting")
-	fs.StringVar(&f.status, "status", "", "show the driver with this `ID` instead of submitting")
+	fs.StringVar(&f.kill, "kill", "", "kill the job with this `ID` instead of submitting")
+	fs.StringVar(&f.status, "status", "", "show the job with this `ID` instead of submitting")
 	fs.StringArrayVar(&f.env, "env", nil,
 		"environment variable of the driver, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, sparkSecretUsage)
-	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	for _, o := range sparkOptions() {
 		if o.kind == confOption {
 			fs.Var(confValue{&f.conf, o.property + "="}, o.flag, o.usage)
@@ -140,27 +144,27 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	}
 }
 
-// groupSparkFlags arranges the help of `hearth spark submit`.
+// groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
-	cmdutil.GroupFlags(cmd, "Application flags", "class", "name", "conf", "spark-version", "env", "secret")
+	cmdutil.GroupFlags(cmd, "Application flags",
+		"class", "name", "conf", "properties-file", "spark-version", "env", "secret")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
 	cmdutil.GroupFlags(cmd, "Dependency flags",
-		"py-files", "requirements", "python", "jars", "files", "archives", "packages", "exclude-packages",
-		"repositories")
+		"py-files", "requirements", "python", "jars", "files", "archives", "packages")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
-		"supervise", "max-failures", "retry-delay", "max-runtime", "kill-grace", "disconnect")
+		"retries", "supervise", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	groupRecurringFlags(cmd, s)
-	cmdutil.GroupFlags(cmd, "Properties file flags",
-		"properties-file", "extra-properties-file", "load-spark-defaults")
-	cmdutil.GroupFlags(cmd, "Driver JVM flags",
-		"driver-java-options", "driver-class-path", "driver-default-class-path", "driver-library-path")
-	cmdutil.GroupFlags(cmd, "Existing driver flags", "status", "kill")
-	cmdutil.GroupFlags(cmd, cmdutil.ConnectionFlags, "master")
-	cmdutil.GroupFlags(cmd, cmdutil.CompatibilityFlags,
-		"deploy-mode", "num-executors", "proxy-user", "principal", "keytab", "remote")
+	rare := []string{
+		"master", "deploy-mode", "remote", "status", "kill", "extra-properties-file", "load-spark-defaults",
+		"exclude-packages", "repositories",
+		"driver-java-options", "driver-class-path", "driver-default-class-path", "driver-library-path",
+	}
+	for _, name := range slices.AppendSeq(rare, maps.Keys(ignoredSparkOptions())) {
+		cmd.Flags().Lookup(name).Hidden = true
+	}
 }
 
 // configure applies the properties that are meant for spark-submit itself, and returns the others.
@@ -228,7 +232,7 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 			}
 			return cmdutil.Done("%s", text)
 		}
-		return driverStatus(ctx, c, id)
+		return showJob(ctx, c, id)
 	}
 	return f.cluster.Call(cmd, s, f.out, call)
 }

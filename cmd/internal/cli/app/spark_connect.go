@@ -13,6 +13,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func newSparkConnect(s cmdutil.Streams) *cobra.Command {
@@ -20,7 +22,7 @@ func newSparkConnect(s cmdutil.Streams) *cobra.Command {
 		Use:   "connect",
 		Short: "Manage your Spark Connect server",
 		Long: `Manage your Spark Connect server. Your first request to a master's Spark Connect
-port starts it, and it stops when it is idle. It is an ordinary driver, so
+port starts it, and it stops when it is idle. It is an ordinary job, so
 "hearth logs", "hearth why" and "hearth kill" accept its ID.`,
 		Args: cobra.NoArgs,
 	}
@@ -31,7 +33,6 @@ port starts it, and it stops when it is idle. It is an ordinary driver, so
 func newConnectList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Aliases: []string{"ls"},
 		Short:   "List Spark Connect servers and their saved properties",
 		Example: "  hearth spark connect list -o json",
 		Args:    cobra.NoArgs,
@@ -45,16 +46,31 @@ func newConnectList(s cmdutil.Streams) *cobra.Command {
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
 		v.Servers = slices.DeleteFunc(v.Servers, func(x api.ConnectServerView) bool { return user.Excludes(x.User) })
 		return v, func(w io.Writer) error {
-			t := cmdutil.NewTable(w, "USER", "DRIVER", "STATE", "QUEUE", "SUBMITTED", "PROPERTIES")
+			if len(v.Servers) == 0 {
+				cmd.PrintErrln("hearth: no Spark Connect servers; start yours with `hearth spark connect start`")
+				return nil
+			}
+			t := cmdutil.NewTable(w, "USER", "JOB", "STATE", "QUEUE", "SUBMITTED", "PROPERTIES").
+				Spare("SUBMITTED", "QUEUE").Shorten("PROPERTIES")
 			for _, server := range v.Servers {
-				t.Row(server.User, cmdutil.OrDash(string(server.Driver)), cmp.Or(server.State, "stopped"),
-					cmdutil.OrDash(server.Queue), cmdutil.OrDash(server.SubmittedAt),
-					cmdutil.OrDash(strings.Join(server.Properties, " ")))
+				t.Row(server.User, server.Driver, serverState(server.State), server.Queue,
+					cmdutil.Time(server.SubmittedAt), strings.Join(server.Properties, " "))
 			}
 			return t.Flush()
 		}, nil
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ListCommand(s, cmd, call)
+}
+
+// serverState replaces Standalone's words for a driver with those of `hearth job list`.
+func serverState(state driverstate.State) string {
+	switch {
+	case state.Queued():
+		return string(model.JobWaiting)
+	case state == driverstate.Error:
+		return string(model.JobFailed)
+	}
+	return cmp.Or(string(state), "STOPPED")
 }
 
 func newConnectStart(s cmdutil.Streams) *cobra.Command {
@@ -94,7 +110,7 @@ func newConnectStop(s cmdutil.Streams) *cobra.Command {
 		Short: "Stop your Spark Connect server",
 		Long: `Stop your Spark Connect server, with its sessions and queries. Your next request
 starts a new one with the same properties. An operator stops another user's
-server with "hearth kill DRIVER".`,
+server with "hearth kill JOB".`,
 		Example: "  hearth spark connect stop",
 		Args:    cobra.NoArgs,
 	}

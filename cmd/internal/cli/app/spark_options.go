@@ -92,20 +92,6 @@ func sparkOptions() []sparkOption {
 			"queue", submit.QueueProperty,
 			"queue of the driver and its executors (default: " + model.QueueDefault + ")", plainOption,
 		},
-		{"disconnect", submit.DisconnectProperty, disconnectUsage + " (default: keep)", plainOption},
-		{
-			"max-failures", submit.MaxFailuresProperty,
-			"stop restarting a supervised driver after this `number` of failures (default: no limit)", plainOption,
-		},
-		{"retry-delay", submit.RetryDelayProperty, retryDelayUsage, plainOption},
-		{
-			"max-runtime", submit.MaxRuntimeProperty,
-			"fail the driver this `duration` after submission (default: no limit)", plainOption,
-		},
-		{
-			"kill-grace", submit.KillGraceProperty,
-			"`duration` between the driver's SIGTERM and SIGKILL (default: the cluster's kill_grace)", plainOption,
-		},
 		{
 			"spark-version", submit.VersionProperty,
 			"Spark release or series, such as 3.5 (default: closest to the one in $SPARK_HOME)", plainOption,
@@ -156,9 +142,6 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 		}
 	}
 	f.addCommonProperties(cmd, given)
-	if f.supervise {
-		given["spark.driver.supervise"] = "true"
-	}
 	ps.add(checkClusterMode(given))
 	props := f.defaults(env, ps)
 	if props[remoteProperty] != "" || getenv(env, "SPARK_REMOTE") != "" {

@@ -1,12 +1,12 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
@@ -16,48 +16,25 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// processOption is a field of api.ProcessView as the CLI shows it.
-type processOption struct {
-	flag  string // its name in --submission; empty if that has no such line
-	value string // empty if it is not set
-	// compared is set if the submitter gets a note when a new version of the job drops or changes it.
-	compared bool
-	// status is the format of its line in `hearth app` and `hearth driver status`, which sort the lines by statusRow.
-	status    string
-	statusRow int
-}
+// processOption is a field of api.ProcessView, under the name of the flag that sets it.
+type processOption struct{ flag, value string }
 
-// processOptions lists the options that are set, in the order of --submission.
-func processOptions(v api.ProcessView) []processOption {
-	ifSet := func(set bool, value any) string {
-		if !set {
-			return ""
-		}
-		return fmt.Sprint(value)
-	}
-	duration := func(ms int64) string { return ifSet(ms > 0, model.FormatMs(ms)) }
-	return slices.DeleteFunc([]processOption{
-		{"", formatLabels(v.Require), false, "requires    %s", 3}, // addResources gives each label a line
-		{"replace", ifSet(v.Replace, true), false, "", 0},
-		{"notify", v.Notify, true, "notify      %s", 2},
-		{"disconnect", v.Disconnect, true, "", 0},
-		{"max-failures", ifSet(v.MaxFailures > 0, v.MaxFailures), true, "fails after %s failures", 5},
-		{"retry-delay", duration(v.RetryDelayMs), true, "retry delay %s", 6},
-		{"max-runtime", duration(v.MaxRuntimeMs), true, "max runtime %s", 4},
-		{"kill-grace", duration(v.KillGraceMs), true, "kill grace  %s", 7},
-		{"due", v.ScheduledTime, false, "due         %s", 1},
-	}, func(o processOption) bool { return o.value == "" })
-}
-
-// printProcess prints the options for `hearth app` and `hearth driver status`.
-func printProcess(w io.Writer, v api.ProcessView) {
-	options := processOptions(v)
-	slices.SortFunc(options, func(a, b processOption) int { return cmp.Compare(a.statusRow, b.statusRow) })
-	for _, o := range options {
-		if o.status != "" {
-			_, _ = fmt.Fprintf(w, o.status+"\n", safetext.Line(o.value))
+// processOptions lists the options that say what happens when a job fails or is stopped, if they are set.
+func processOptions(v api.ProcessView) (options []processOption) {
+	add := func(set bool, flag, value string) {
+		if set {
+			options = append(options, processOption{flag, value})
 		}
 	}
+	if v.Retries != nil {
+		add(true, "retries", strconv.Itoa(*v.Retries))
+	}
+	add(v.RetryDelayMs > 0, "retry-delay", model.FormatMs(v.RetryDelayMs))
+	add(v.MaxRuntimeMs > 0, "max-runtime", model.FormatMs(v.MaxRuntimeMs))
+	add(v.KillGraceMs > 0, "kill-grace", model.FormatMs(v.KillGraceMs))
+	add(model.DisconnectPolicy(v.Disconnect).Effective() != model.DisconnectKeep, "disconnect", v.Disconnect)
+	add(v.Notify != "", "notify", v.Notify)
+	return options
 }
 
 // submissionLines collects the settings of a submission, each under the name of the flag that sets it.
@@ -106,9 +83,11 @@ func printSubmission(w io.Writer, v api.SubmissionView) error {
 	}
 	l.addResources(v)
 	l.addIf(v.Supervise, "supervise", true)
+	l.addIf(v.Replace, "replace", true)
 	for _, o := range processOptions(v.ProcessView) {
-		l.addIf(o.flag != "", o.flag, o.value)
+		l.add(o.flag, o.value)
 	}
+	l.add("due", v.ScheduledTime)
 	l.add("conf", assignments(v.SparkProperties)...)
 	l.add("python", v.PythonVersion)
 	l.add("requirements", strings.Split(v.Requirements, "\n")...)
@@ -130,7 +109,6 @@ func (l *submissionLines) addResources(v api.SubmissionView) {
 	l.addIf(v.MinExecutors > 0, "min-executors", v.MinExecutors)
 	l.addIf(v.CoresMax > 0, "max-cores", v.CoresMax)
 	l.addIf(v.Kind == model.KindBatch, "completions", v.Completions)
-	l.addIf(v.Kind == model.KindBatch, "retries", v.Retries)
 	l.add("require", assignments(v.Require)...)
 	l.add("prefer", assignments(v.Prefer)...)
 }
@@ -141,7 +119,7 @@ func submitCommand(v api.SubmissionView) string {
 	case v.Spark:
 		return "hearth spark submit"
 	case v.Kind == model.KindDriver:
-		return "hearth driver submit"
+		return "hearth submit --deploy-mode cluster"
 	case v.Kind == model.KindService:
 		return "hearth submit --service"
 	}

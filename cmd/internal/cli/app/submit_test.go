@@ -1,6 +1,7 @@
 package app
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,11 +22,10 @@ func specOf(t *testing.T, env []string, args ...string) (model.JobSpec, error) {
 	var f submitFlags
 	cmd := &cobra.Command{Use: "submit"}
 	f.bind(cmd)
-	cmd.Flags().SetInterspersed(false)
 	if err := cmd.ParseFlags(args); err != nil {
 		t.Fatal(err)
 	}
-	return f.spec(cmd, cmdutil.Streams{Env: env}, cmd.Flags().Args())
+	return f.spec(t.Context(), cmd.Flags(), cmdutil.Streams{Env: env}, cmd.Flags().Args())
 }
 
 func TestSubmit_Spec(t *testing.T) {
@@ -34,7 +34,7 @@ func TestSubmit_Spec(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := specOf(t, []string{"MINE=1", "OTHER=2"},
-		"--name", "n", "--executor-cores", "2", "--max-cores", "8", "--memory", "1g", "--resource", "gpu=1",
+		"--name", "n", "--cores", "2", "--max-cores", "8", "--memory", "1g", "--resource", "gpu=1",
 		"--env", "MINE", "--env", "A=b", "--file", file+":in", "--completions", "5", "--retries", "2", "--max-runtime", "1s", "--disconnect", "singleton",
 		"--kill-grace", "30s", "--enforce-memory", "--", "prog", "--flag")
 	if err != nil {
@@ -128,51 +128,69 @@ func TestSubmit_UnknownDisconnectPolicy(t *testing.T) {
 	}
 }
 
-func parsedSubmit(t *testing.T, args ...string) (*submitFlags, *driverFlags, error) {
-	t.Helper()
-	var f submitFlags
-	cmd := NewSubmit(cmdutil.Streams{})
-	cmd.ResetFlags()
-	f.bind(cmd)
-	if err := cmd.ParseFlags(args); err != nil {
+func TestSubmit_ClusterMode(t *testing.T) {
+	digest := strings.Repeat("ab", 32)
+	got, err := specOf(t, nil, strings.Fields("--deploy-mode cluster --supervise --cores 2 --name nightly --resource gpu=1 --env A=b --queue etl "+
+		"--require zone=a --artifact https://example.org/driver#sha256="+digest+" --disconnect singleton --max-runtime 2d --retry-delay 1d ./driver x")...)
+	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := f.asDriver(cmd)
-	return &f, d, err
+	want := model.JobSpec{
+		Name: "nightly", User: client.UserName(), Kind: model.KindDriver, Queue: "etl", Supervise: true,
+		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
+		ProcessSpec: model.ProcessSpec{
+			Command:   model.Command{Argv: []string{"./driver", "x"}, Env: []string{"A=b"}},
+			Artifacts: []model.Artifact{{URL: "https://example.org/driver", SHA256: digest, Name: "driver", Executable: true}},
+			Require:   map[string]string{"zone": "a"}, Disconnect: model.DisconnectSingleton,
+			MaxRuntimeMs: (48 * time.Hour).Milliseconds(), RetryDelayMs: (24 * time.Hour).Milliseconds(),
+		},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	got, err = specOf(t, nil, strings.Fields("--deploy-mode cluster --memory 2g --chdir /srv true")...)
+	if err != nil || got.Profile.MemoryMiB != 2048 || got.Command.Dir != "/srv" || got.Supervise {
+		t.Errorf("got %+v, %v; want an unsupervised driver with 2g in /srv", got, err)
+	}
 }
 
-func TestSubmit_ClusterModeMatchesDriverSubmit(t *testing.T) {
-	shared := []string{
-		"--supervise", "--max-failures", "3",
-		"--cores", "2", "--name", "nightly", "--resource", "gpu=1", "--env", "A=b", "--chdir", "/srv", "--require", "zone=a",
-		"--artifact", "https://example.org/driver#sha256=" + strings.Repeat("ab", 32), "--disconnect", "singleton", "--max-runtime", "1h", "--wait",
+func TestRetries_CountFurtherTriesInEveryCommand(t *testing.T) {
+	type limits struct {
+		Retries, MaxFailures int
+		Supervise            bool
 	}
-	for _, more := range [][]string{nil, {"--memory", "2g"}} {
-		args := append(shared, more...)
-		_, got, err := parsedSubmit(t, append(args, "--deploy-mode", "cluster")...)
-		if err != nil {
-			t.Fatal(err)
+	for args, want := range map[string]limits{
+		"--retries 2":                       {2, 0, false},
+		"--service":                         {0, 0, false},
+		"--service --retries 0":             {0, 1, false},
+		"--deploy-mode cluster --supervise": {0, 0, true},
+		"--deploy-mode cluster --retries 2": {0, 3, true},
+		"--deploy-mode cluster --retries 0": {0, 0, false}, // supervision would run it again after a drain
+	} {
+		spec, err := specOf(t, nil, append(strings.Fields(args), "true")...)
+		if got := (limits{spec.Retries, spec.MaxFailures, spec.Supervise}); err != nil || got != want {
+			t.Errorf("submit %s: got %+v, %v; want %+v", args, got, err, want)
 		}
-		var want driverFlags
-		cmd := newDriverSubmit(cmdutil.Streams{})
-		cmd.ResetFlags()
-		want.bind(cmd)
-		if err := cmd.ParseFlags(args); err != nil {
-			t.Fatal(err)
+	}
+	for _, args := range []string{"--service --retries -1", "--deploy-mode cluster --retries 64"} {
+		if _, err := specOf(t, nil, append(strings.Fields(args), "true")...); err == nil || !strings.Contains(err.Error(), "between 0 and 63") {
+			t.Errorf("submit %s: got %v, want the range", args, err)
 		}
-		specs := make([]model.JobSpec, 0, 2)
-		for _, f := range []*driverFlags{got, &want} {
-			spec, err := f.spec(t.Context(), cmdutil.Streams{}, []string{"./driver", "x"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			specs = append(specs, spec)
-		}
-		if diff := cmp.Diff(specs[1], specs[0]); diff != "" {
-			t.Errorf("specs differ (-driver submit +submit):\n%s", diff)
-		}
-		if specs[0].MaxRuntimeMs != time.Hour.Milliseconds() || !specs[0].Supervise || specs[0].MaxFailures != 3 || specs[0].Require["zone"] != "a" || !got.wait {
-			t.Errorf("flags are lost: %+v", specs[0])
+	}
+
+	_, req, _ := parseSpark(t, "--retries 2 --max-runtime 1d file:/app.py")
+	spec, err := req.Spec([]string{"m1:7077"})
+	if err != nil || spec.MaxFailures != 3 || !spec.Supervise || spec.MaxRuntimeMs != (24*time.Hour).Milliseconds() {
+		t.Errorf("spark submit: got %+v, %v; want three supervised tries within a day", spec, err)
+	}
+
+	for args, want := range map[string]int{"": 0, "--retries 2": 2} {
+		var f runFlags
+		cmd := new(cobra.Command)
+		f.bind(cmd)
+		err := errors.Join(cmd.ParseFlags(strings.Fields(args)), f.options(cmdutil.Streams{}, []string{"true"}))
+		if err != nil || f.opts.Retries != want {
+			t.Errorf("run %s: got %d retries, %v; want %d", args, f.opts.Retries, err, want)
 		}
 	}
 }
@@ -184,21 +202,17 @@ func TestSubmit_RejectsFlagsOfOtherMode(t *testing.T) {
 		{"--deploy-mode cluster --executors 2 --prefer a=b", "--executors, --prefer: requires --deploy-mode client"},
 		{"--deploy-mode yarn", `--deploy-mode "yarn": must be client or cluster`},
 	} {
-		if _, _, err := parsedSubmit(t, strings.Fields(test.args)...); err == nil || err.Error() != test.want {
+		if _, err := specOf(t, nil, strings.Fields(test.args+" true")...); err == nil || err.Error() != test.want {
 			t.Errorf("%s: %v, want %s", test.args, err, test.want)
 		}
-	}
-	if _, d, err := parsedSubmit(t, "--executors", "2"); d != nil || err != nil {
-		t.Errorf("client mode: %+v, %v", d, err)
 	}
 }
 
 // A shell line passed as the program by mistake may contain a secret.
 func TestSubmit_DefaultNameOmitsSecrets(t *testing.T) {
 	for program, want := range map[string]string{"/bin/sleep": "sleep", "KEY=a/SEKRIT": "command", "mysql -pSEKRIT": "command"} {
-		f := workFlags{memory: "1g"}
-		if got := f.read(cmdutil.Streams{}, []string{program}, new(problems)).Name; got != want {
-			t.Errorf("%q: got %q, want %q", program, got, want)
+		if got, err := specOf(t, nil, program); err != nil || got.Name != want {
+			t.Errorf("%q: got %q, %v; want %q", program, got.Name, err, want)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (p *fakeWaiter) Why(ctx context.Context, _ string) (api.Why, error) {
 func TestSubmit_ReportsWaitReason(t *testing.T) {
 	t.Parallel()
 	const app = "app-20261130061500-0001"
-	prefix := "hearth: application " + app + " is WAITING for "
+	prefix := "hearth: job " + app + " is WAITING for "
 	for _, tc := range []struct {
 		name  string
 		p     fakeWaiter
@@ -83,7 +83,7 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 			"never fits",
 			fakeWaiter{why: api.Why{Text: "needs 16 GiB", Never: true}, placed: 5 * time.Second},
 			time.Hour,
-			[]string{"2s: unschedulable on the current cluster: needs 16 GiB"},
+			[]string{"2s: it cannot start on this cluster as it is: needs 16 GiB"},
 			nil,
 		},
 		{
@@ -101,13 +101,16 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), tc.limit)
 				defer cancel()
 				var out strings.Builder
-				_, err := awaitPlacement(ctx, &tc.p, &out, app)
+				_, err := awaitPlacement(ctx, &tc.p, &out, app, "a hint")
 				if !errors.Is(err, tc.err) {
 					t.Errorf("error %v, want %v", err, tc.err)
 				}
 				var want strings.Builder
-				for _, line := range tc.want {
+				for i, line := range tc.want {
 					want.WriteString(prefix + line + "\n")
+					if i == 0 {
+						want.WriteString("hearth: a hint\n")
+					}
 				}
 				if out.String() != want.String() {
 					t.Errorf("got\n%swant\n%s", out.String(), want.String())

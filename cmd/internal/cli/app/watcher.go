@@ -60,9 +60,6 @@ func progressOf(v api.JobView) progress {
 	}
 }
 
-// withNoun returns "application ID" or "driver ID".
-func withNoun(id string) string { return model.JobID(id).Noun() + " " + id }
-
 // evicted counts the terminated executors whose records the masters no longer keep.
 func evicted(v api.JobView) int {
 	n := 0
@@ -78,12 +75,8 @@ func evicted(v api.JobView) int {
 }
 
 // awaitPlacement blocks until the job is placed or terminal. It periodically writes the
-// reason for the delay to out.
-func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id string) (api.JobView, error) {
-	unplaced := "WAITING"
-	if model.IsDriver(model.JobID(id)) {
-		unplaced = "not placed"
-	}
+// reason for the delay to out. The first reason is followed by hint, unless that is empty.
+func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id, hint string) (api.JobView, error) {
 	started := time.Now()
 	notice := started.Add(firstNotice)
 	var after uint64
@@ -106,18 +99,30 @@ func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id string) (ap
 		}
 		if due {
 			notice = time.Now().Add(nextNotice)
-			_, _ = fmt.Fprintf(out, "hearth: %s is %s for %s: %s\n",
-				withNoun(id), unplaced, time.Since(started).Round(time.Second), client.Reason(ctx, c, id))
+			_, _ = fmt.Fprintf(out, "hearth: job %s is WAITING for %s: %s\n",
+				id, cmdutil.Span(time.Since(started)), client.Reason(ctx, c, id))
+			if hint != "" {
+				_, _ = fmt.Fprintln(out, "hearth: "+hint)
+				hint = ""
+			}
 		}
 	}
 }
 
-// awaitSubmitted waits as long as --detach and --wait require.
-func awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id string, f *workFlags) (api.JobView, error) {
+// waitHint tells the submitter of a waiting job how to get the terminal back.
+func (f *workFlags) waitHint() string {
+	if f.killOnInterrupt {
+		return "Ctrl-C kills the job; --detach in place of --kill-on-interrupt skips this wait"
+	}
+	return "the job stays queued if you press Ctrl-C; --detach skips this wait"
+}
+
+// awaitSubmitted waits as long as --detach and --wait require. hint is as in awaitPlacement.
+func awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id, hint string, f *workFlags) (api.JobView, error) {
 	if f.detach {
 		return c.WaitJob(ctx, model.JobID(id), 0)
 	}
-	v, err := awaitPlacement(ctx, c, out, id)
+	v, err := awaitPlacement(ctx, c, out, id, hint)
 	if err != nil || !f.wait || v.Terminal {
 		return v, err
 	}
@@ -169,41 +174,32 @@ func attend(
 	var v api.JobView
 	if f.follow {
 		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
-		printer := &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true}
+		printer := &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true, waitHint: f.waitHint()}
 		v, err = follow(ctx, c, printer, id, selection{})
 	} else {
 		if f.out.Format == cmdutil.FormatTable {
 			_, _ = fmt.Fprintln(s.Out, id)
 		}
-		v, err = awaitSubmitted(ctx, c, s.Err, id, f)
+		v, err = awaitSubmitted(ctx, c, s.Err, id, f.waitHint(), f)
 	}
 	if err != nil && f.killOnInterrupt && cmd.Context().Err() != nil {
 		return killInterrupted(ctx, c, id, f.timeoutAfterInterrupt())
 	}
 	if err != nil {
-		return waitAborted(err, wait, f.cluster.Timeout, withNoun(id), "hearth kill "+id)
+		return waitAborted(err, wait, f.cluster.Timeout, id)
 	}
 	p := progressOf(v)
 	warnOfStrandedOutput(ctx, c, s.Err, p)
-	if err := printJobJSON(s.Out, f.out, v, v.ClusterDriver != nil); err != nil {
-		return err
+	if f.out.Format == cmdutil.FormatJSON {
+		if err := cmdutil.PrintJSON(s.Out, wholeJob(ctx, c, v)); err != nil {
+			return err
+		}
 	}
 	submittedOnly := !wait && p.placed // the result must not depend on how quickly the command exits
 	if submittedOnly || !p.terminal {
 		return nil
 	}
 	return jobExit(s.Err, v)
-}
-
-// printJobJSON prints v if JSON was requested. With asDriver it prints only the view of v's cluster-mode driver.
-func printJobJSON(w io.Writer, out cmdutil.Output, v api.JobView, asDriver bool) error {
-	switch {
-	case out.Format != cmdutil.FormatJSON:
-		return nil
-	case asDriver:
-		return cmdutil.PrintJSON(w, v.ClusterDriver)
-	}
-	return cmdutil.PrintJSON(w, v)
 }
 
 // killInterrupted kills a submission although ctx is canceled, and returns the command's error.
@@ -216,11 +212,11 @@ func killInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout
 	}
 	switch {
 	case err == nil && target.hasStopped(ctx, c):
-		err = fmt.Errorf("killed %s", withNoun(id))
+		err = fmt.Errorf("killed job %s", id)
 	case err == nil:
-		err = fmt.Errorf("stopping %s%s", withNoun(id), hintWait)
+		err = fmt.Errorf("stopping job %s%s", id, hintWait)
 	case !errors.Is(err, model.ErrEnded):
-		err = fmt.Errorf("%s may still be active: %w; stop it with hearth kill %s", withNoun(id), err, id)
+		err = fmt.Errorf("job %s may still be active: %w; stop it with hearth kill %[1]s", id, err)
 	}
 	return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %w", err)}
 }

@@ -33,8 +33,16 @@ type ClusterFlags struct {
 // Bind registers the flags on cmd.
 func (f *ClusterFlags) Bind(cmd *cobra.Command) {
 	BindConnection(cmd, &f.file)
-	cmd.Flags().DurationVar(&f.Timeout, "timeout", DefaultTimeout, "maximum time to wait")
+	DurationVar(cmd.Flags(), &f.Timeout, "timeout", DefaultTimeout, "maximum time to wait")
 	GroupFlags(cmd, ConnectionFlags, "timeout")
+}
+
+// TimeoutOf returns the value of --timeout of a command that ClusterFlags.Bind has been called for.
+func TimeoutOf(cmd *cobra.Command) time.Duration {
+	if d, ok := cmd.Flag("timeout").Value.(*duration); ok {
+		return time.Duration(*d)
+	}
+	return DefaultTimeout
 }
 
 // BindConnection is like ClusterFlags.Bind for commands without a request timeout. file receives the
@@ -42,8 +50,7 @@ func (f *ClusterFlags) Bind(cmd *cobra.Command) {
 func BindConnection(cmd *cobra.Command, file *string) {
 	config.BindClientFlags(cmd.Flags())
 	cmd.Flags().StringVar(file, "config", "", "HCL file with a client {} block")
-	GroupFlags(cmd, ConnectionFlags,
-		"masters", "config", "token-file", "tls-dir", "tls-ca-file", "tls-cert-file", "tls-key-file")
+	GroupFlags(cmd, ConnectionFlags, "masters", "config", "token-file", "tls-dir", "tls-ca-file")
 }
 
 // NamesMasters reports whether a flag, a variable, the configuration file or a login selects the masters.
@@ -125,9 +132,6 @@ func (f *ClusterFlags) Call(
 	cmd *cobra.Command, s Streams, out Output,
 	call func(ctx context.Context, c *Session) (view any, table func(io.Writer) error, err error),
 ) error {
-	if err := out.Validate(); err != nil {
-		return err
-	}
 	c, err := f.Connect(cmd, s)
 	if err != nil {
 		return err
@@ -156,11 +160,25 @@ func ExplainRole(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w: this `%s` command %s", model.ErrRejected, cmd.CommandPath(), refusal)
 }
 
+// CallFunc makes the requests of a command. view is its JSON output, and table prints it for people.
+type CallFunc func(ctx context.Context, c *Session, args []string) (view any, table func(io.Writer) error, err error)
+
 // ClientCommand adds the cluster and output flags to cmd, and makes it run call through ClusterFlags.Call.
-func ClientCommand(
-	s Streams, cmd *cobra.Command,
-	call func(ctx context.Context, c *Session, args []string) (view any, table func(io.Writer) error, err error),
-) *cobra.Command {
+func ClientCommand(s Streams, cmd *cobra.Command, call CallFunc) *cobra.Command {
+	return clientCommand(s, cmd, call, (*Output).Bind)
+}
+
+// ShowCommand is ClientCommand with the formats of Output.BindWide.
+func ShowCommand(s Streams, cmd *cobra.Command, call CallFunc) *cobra.Command {
+	return clientCommand(s, cmd, call, (*Output).BindWide)
+}
+
+// ListCommand is ClientCommand with the formats of Output.BindList.
+func ListCommand(s Streams, cmd *cobra.Command, call CallFunc) *cobra.Command {
+	return clientCommand(s, cmd, call, (*Output).BindList)
+}
+
+func clientCommand(s Streams, cmd *cobra.Command, call CallFunc, bind func(*Output, *cobra.Command)) *cobra.Command {
 	var flags ClusterFlags
 	var out Output
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -169,6 +187,6 @@ func ClientCommand(
 		})
 	}
 	flags.Bind(cmd)
-	out.Bind(cmd)
+	bind(&out, cmd)
 	return cmd
 }

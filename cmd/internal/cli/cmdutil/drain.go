@@ -11,7 +11,7 @@ import (
 // DefaultDrainDeadline is the default of --deadline.
 const DefaultDrainDeadline = time.Hour
 
-// DrainFlags are shared by `hearth drain` and `hearth worker decommission`.
+// DrainFlags are shared by `hearth worker drain` and `hearth cluster remove`.
 type DrainFlags struct {
 	deadline time.Duration
 	idleOnly bool
@@ -20,7 +20,7 @@ type DrainFlags struct {
 
 // Bind registers the flags on fs.
 func (f *DrainFlags) Bind(fs *pflag.FlagSet) {
-	fs.DurationVar(&f.deadline, "deadline", DefaultDrainDeadline,
+	DurationVar(fs, &f.deadline, "deadline", DefaultDrainDeadline,
 		"kill remaining executors after this long; 0 means no deadline")
 	fs.BoolVar(&f.idleOnly, "idle-only", false,
 		"wait for executors to exit instead of migrating them (no deadline unless --deadline is set)")
@@ -37,7 +37,7 @@ func (f *DrainFlags) Terms(fs *pflag.FlagSet) (model.DrainTerms, error) {
 	tooLong := deadline.Milliseconds() > model.MaxDrainMs
 	if tooShort || tooLong {
 		return model.DrainTerms{}, Usagef("--deadline %s: must be 0 (none), or 1ms to %s",
-			deadline, time.Duration(model.MaxDrainMs)*time.Millisecond)
+			model.FormatDuration(deadline), model.FormatMs(model.MaxDrainMs))
 	}
 	return model.DrainTerms{Reason: f.reason, DeadlineMs: deadline.Milliseconds(), IdleOnly: f.idleOnly}, nil
 }

@@ -20,8 +20,6 @@ const (
 	OtherFlags = "Other flags"
 	// ConnectionFlags say how to reach the masters.
 	ConnectionFlags = "Connection and TLS flags"
-	// CompatibilityFlags are accepted only so that another program's command lines work.
-	CompatibilityFlags = "Flags accepted for compatibility"
 )
 
 // Annotations of a flag: the title of its group, and its position among the command's grouped flags.
@@ -29,9 +27,6 @@ const (
 	titleAnnotation    = "hearth_help_title"
 	positionAnnotation = "hearth_help_position"
 )
-
-// helpWidth is the column at which the descriptions of flags wrap.
-const helpWidth = 100
 
 // GroupFlags lists the named flags under title in the help of cmd. Groups appear in the order of the
 // calls, and flags in the order of names. A flag that is in a group already moves to this one.
@@ -74,7 +69,7 @@ type FlagGroup struct {
 }
 
 // FlagGroups returns the visible flags of cmd in the order of its help: the command's own groups,
-// the ungrouped flags in the order of their definition, ConnectionFlags and CompatibilityFlags.
+// the ungrouped flags in the order of their definition, and ConnectionFlags.
 func FlagGroups(cmd *cobra.Command) []FlagGroup {
 	var flags []*pflag.Flag
 	cmd.Flags().SortFlags = false
@@ -85,7 +80,7 @@ func FlagGroups(cmd *cobra.Command) []FlagGroup {
 	})
 	slices.SortStableFunc(flags, func(a, b *pflag.Flag) int { return cmp.Compare(position(a), position(b)) })
 
-	fixed := []string{Ungrouped, ConnectionFlags, CompatibilityFlags}
+	fixed := []string{Ungrouped, ConnectionFlags}
 	var own []string
 	byTitle := map[string][]*pflag.Flag{}
 	for _, f := range flags {
@@ -116,7 +111,7 @@ func (g FlagGroup) String() string {
 	for _, f := range g.Flags {
 		fs.AddFlag(f)
 	}
-	return g.Title + ":\n" + strings.TrimRight(fs.FlagUsagesWrapped(helpWidth), "\n")
+	return g.Title + ":\n" + strings.TrimRight(fs.FlagUsagesWrapped(Width), "\n")
 }
 
 // UseFlagGroups makes the help of root and its subcommands list flags by FlagGroups.

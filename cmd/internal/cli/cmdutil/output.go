@@ -3,12 +3,12 @@ package cmdutil
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"reflect"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -19,29 +19,63 @@ import (
 // Output formats of -o.
 const (
 	FormatTable = "table"
+	FormatWide  = "wide" // a table with all columns, whole texts and exact times
 	FormatJSON  = "json"
+	FormatCSV   = "csv"
 )
 
-// Output is the --output flag.
-type Output struct{ Format string }
-
-// Bind registers the flag on cmd.
-func (o *Output) Bind(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&o.Format, "output", "o", FormatTable, "output format: table or json")
+// Output is the --output flag. It rejects a format that its command does not have.
+type Output struct {
+	Format  string
+	formats []string
 }
 
-// Validate returns a usage error for an unknown format.
-func (o *Output) Validate() error {
-	if o.Format != FormatTable && o.Format != FormatJSON {
-		return Usagef("output format %q: must be %s or %s", o.Format, FormatTable, FormatJSON)
+// Bind registers the flag on a command that reports a result.
+func (o *Output) Bind(cmd *cobra.Command) { o.bind(cmd, FormatTable, FormatJSON) }
+
+// BindWide registers the flag on a command that describes one thing with tables.
+func (o *Output) BindWide(cmd *cobra.Command) { o.bind(cmd, FormatTable, FormatWide, FormatJSON) }
+
+// BindList registers the flag on a listing. Its view must suit PrintCSV.
+func (o *Output) BindList(cmd *cobra.Command) {
+	o.bind(cmd, FormatTable, FormatWide, FormatJSON, FormatCSV)
+}
+
+func (o *Output) bind(cmd *cobra.Command, formats ...string) {
+	o.Format, o.formats = FormatTable, formats
+	cmd.Flags().VarP(o, "output", "o", "output format: "+o.choices())
+	// This fails only for an unknown flag, or for a second registration.
+	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
+}
+
+func (o *Output) choices() string {
+	last := len(o.formats) - 1
+	return strings.Join(o.formats[:last], ", ") + " or " + o.formats[last]
+}
+
+// Set implements pflag.Value.
+func (o *Output) Set(format string) error {
+	if !slices.Contains(o.formats, format) {
+		return errors.New("must be " + o.choices())
 	}
+	o.Format = format
 	return nil
 }
 
-// Print writes v as JSON or calls table, depending on the format.
+// Type implements pflag.Value.
+func (*Output) Type() string { return "format" }
+
+func (o *Output) String() string { return o.Format }
+
+// Print writes v as JSON or CSV, or calls table, depending on the format.
 func (o *Output) Print(w io.Writer, v any, table func(w io.Writer) error) error {
-	if o.Format == FormatJSON {
+	switch o.Format {
+	case FormatJSON:
 		return PrintJSON(w, v)
+	case FormatCSV:
+		return PrintCSV(w, v)
+	case FormatWide:
+		return table(wideWriter{safetext.NewWriter(w)})
 	}
 	return table(safetext.NewWriter(w))
 }
@@ -95,95 +129,6 @@ func fillNil(v reflect.Value) {
 			v.Set(reflect.MakeMap(v.Type()))
 		}
 	}
-}
-
-// Table writes aligned columns.
-type Table struct {
-	tw     *tabwriter.Writer
-	hidden int // the column that Row leaves out, counted from 1, or 0
-}
-
-// NewTable returns a table with an optional header row.
-func NewTable(w io.Writer, head ...string) *Table {
-	t := &Table{tw: tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)}
-	if len(head) > 0 {
-		t.Row(toAny(head)...)
-	}
-	return t
-}
-
-// NewJobTable is like NewTable, but leaves out the column DUE unless some job is scheduled.
-func NewJobTable(w io.Writer, scheduled bool, head ...string) *Table {
-	t := NewTable(w)
-	if !scheduled {
-		t.hidden = slices.Index(head, "DUE") + 1
-	}
-	t.Row(toAny(head)...)
-	return t
-}
-
-func toAny(s []string) []any {
-	out := make([]any, len(s))
-	for i := range s {
-		out[i] = s[i]
-	}
-	return out
-}
-
-// Row adds a row. Unsafe text is escaped, and empty cells are shown as "-".
-func (t *Table) Row(cells ...any) {
-	text := make([]string, len(cells))
-	for i, c := range cells {
-		text[i] = safetext.Line(fmt.Sprint(c))
-		if text[i] == "" {
-			text[i] = "-"
-		}
-	}
-	if t.hidden > 0 {
-		text = slices.Delete(text, t.hidden-1, t.hidden)
-	}
-	_, _ = fmt.Fprintln(t.tw, strings.Join(text, "\t")) // tabwriter reports on Flush
-}
-
-// Flush writes the buffered rows.
-func (t *Table) Flush() error {
-	if err := t.tw.Flush(); err != nil {
-		return fmt.Errorf("write table: %w", err)
-	}
-	return nil
-}
-
-// OrDash returns s, or "-" if s is empty.
-func OrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
-
-// AppsTable prints one row for each job.
-func AppsTable(w io.Writer, jobs []api.JobView) error {
-	scheduled := slices.ContainsFunc(jobs, func(j api.JobView) bool { return j.ScheduledTime != "" })
-	t := NewJobTable(w, scheduled, "JOB", "NAME", "USER", "STATE", "KIND", "CORES", "USED", "MEMORY", "USED",
-		"RUNNING", "LIVE", "SUBMITTED", "DUE", "REASON")
-	for _, j := range jobs {
-		reason := j.Reason
-		if j.Crashing {
-			reason = strings.TrimSuffix("keeps crashing; "+reason, "; ")
-		}
-		t.Row(j.ID, JobName(j.Name, j.AppName), j.User, j.State, j.Kind,
-			j.Allocated.Cores, UsedCores(j.Used.Cores), Size(j.Allocated.MemoryMiB), UsedSize(j.Used.MemoryMiB),
-			j.Running, j.Live, j.SubmittedAt, j.ScheduledTime, reason)
-	}
-	return t.Flush()
-}
-
-// JobName formats the name of a job together with that of its application, which may be empty.
-func JobName(name, appName string) string {
-	if appName == "" {
-		return name
-	}
-	return name + " (" + appName + ")"
 }
 
 // DoneView is the JSON output of commands that only confirm a change.

@@ -21,10 +21,13 @@ func UsedSize(mib *int64) string {
 	return Size(*mib)
 }
 
-// Size is like model.FormatMemory, but rounds to one decimal of the largest unit.
+// Size is like model.FormatMemory, but rounds to one decimal of the largest unit. Zero has no unit, because
+// "0m" reads as minutes.
 func Size(mib int64) string {
 	size, unit := float64(mib), "m"
 	switch {
+	case mib == 0:
+		return "0"
 	case mib >= 1<<20:
 		size, unit = size/(1<<20), "t"
 	case mib >= 1<<10:

@@ -46,27 +46,21 @@ type Work struct {
 	Stopping bool // it has been killed, but has not exited
 }
 
-// WorkOf lists a user's active work. Drivers come first, because they can register more applications.
-// Call it within ReadCurrent.
-func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err error) {
-	drivers, err := c.Jobs(ctx, api.JobsRequest{Drivers: true, User: user})
-	if err != nil {
-		return nil, err
-	}
-	ownDrivers := map[model.JobID]bool{}
-	for _, d := range drivers.Jobs {
-		list = append(list, Work{string(d.ID), d.Name, d.ClusterDriver.State == driverstate.Killing})
-		ownDrivers[d.ID] = true
-	}
-	apps, err := c.Jobs(ctx, api.JobsRequest{User: user})
-	for _, a := range apps.Jobs {
-		// A Spark application ends with its driver, which needs the executors for a graceful stop.
-		endsWithDriver := a.Kind == model.KindSpark && ownDrivers[a.Driver]
-		if !endsWithDriver {
-			list = append(list, Work{ID: string(a.ID), Name: a.Name})
+// WorkOf lists a user's active jobs. Drivers come first, because they can submit more jobs. Call it within
+// ReadCurrent.
+func (c *Session) WorkOf(ctx context.Context, user string) ([]Work, error) {
+	list, err := c.Jobs(ctx, api.JobsRequest{User: user, Brief: true})
+	var drivers, others []Work
+	for _, job := range list.Jobs {
+		w := Work{ID: string(job.ID), Name: job.Name}
+		if d := job.ClusterDriver; d != nil {
+			w.Stopping = d.State == driverstate.Killing
+			drivers = append(drivers, w)
+		} else {
+			others = append(others, w)
 		}
 	}
-	return list, err
+	return append(drivers, others...), err
 }
 
 // KillWork kills w, unless it has terminated meanwhile.

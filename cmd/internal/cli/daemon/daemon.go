@@ -64,7 +64,8 @@ func tlsSource(c config.TLS) (*tlsconf.Source, error) {
 func daemonTLS(log hclog.Logger, c config.TLS, role tlsconf.Role, host string) (*tlsconf.Source, error) {
 	src, err := tlsSource(c)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w\ncheck --tls-dir, or create the files with hearth ca issue --role %s", err, role)
+		return nil, fmt.Errorf("%w\ncheck --tls-dir, or create the files with hearth operator ca issue %s/NAME",
+			err, role)
 	}
 	if err != nil {
 		return nil, err

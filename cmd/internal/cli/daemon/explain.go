@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 )
 
-// portFlags maps each configured port to the flag that sets it.
+// portFlags maps each configured port to the flag that sets it, or to its key if it has no flag.
 type portFlags map[int]string
 
 func networkPorts(n config.Network) portFlags {
@@ -28,7 +28,7 @@ func masterPorts(c config.MasterConfig) portFlags {
 		c.Spark.RESTPort.Number:     "--spark-rest-port",
 		c.Spark.Connect.Port.Number: "--spark-connect-port",
 	}
-	ports[c.Spark.ReverseProxyPort.Number] = "--spark-reverse-proxy-port"
+	ports[c.Spark.ReverseProxyPort.Number] = "spark.reverse_proxy_port"
 	ports[c.Network.RaftPort] = "--raft-port"
 	maps.Copy(ports, networkPorts(c.Network.Network))
 	return ports

@@ -42,9 +42,12 @@ func NewMaster(s cmdutil.Streams) *cobra.Command {
 but remains a Raft peer: restart it with the same data directory, on any
 address. SIGHUP reloads certificates and the log level.
 
-Flags override HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the
---config file. The master writes its addresses to listening.json in the data
-directory, and to ready.json once it has joined a cluster.`,
+These flags start a master by hand. For all other keys, such as timeouts and the
+log archive, see "man hearth.hcl" or docs/configuration.md. Flags override
+HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the --config file.
+
+The master writes its addresses to listening.json in the data directory, and to
+ready.json once it has joined a cluster.`,
 		Example: "  hearth master\n" +
 			"  hearth master --data-dir /var/lib/hearth --bind 10.0.0.1 --tls-dir /etc/hearth/tls \\\n" +
 			"    --join 10.0.0.2:7072,10.0.0.3:7072 --bootstrap-expect 3",
@@ -175,11 +178,9 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		Join: c.Gossip.Join, BootstrapExpect: c.Raft.BootstrapExpect,
 		RaftPreset:        c.Raft.Preset,
 		SnapshotThreshold: uint64(c.Raft.SnapshotThreshold), SnapshotInterval: c.Raft.SnapshotInterval,
-		Seeds: c.Cluster,
+		InitialPolicy: c.InitialPolicy,
 
-		WorkerHeartbeat:          c.Scheduler.WorkerHeartbeat,
 		SingletonLease:           c.Scheduler.SingletonLease,
-		DriverTimeout:            c.Scheduler.DriverTimeout,
 		WorkerFailedTimeout:      c.Scheduler.WorkerFailedTimeout,
 		WorkerUnreachableTimeout: c.Scheduler.WorkerUnreachableTimeout,
 

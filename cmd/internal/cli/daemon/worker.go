@@ -31,7 +31,7 @@ func NewWorker(s cmdutil.Streams) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "worker",
-		Short: "Run or control a worker",
+		Short: "List and drain workers, or run one on this machine",
 		Long: `Run a worker, which offers this machine's resources to the cluster and runs
 executors. On SIGTERM or SIGINT it stops its executors and leaves the cluster.
 If it crashes, its executors are killed. SIGHUP reloads certificates and the log
@@ -40,12 +40,13 @@ level.
 The worker finds the leader through any Serf member in --join. With only
 --masters, it contacts those masters first and joins Serf through them.
 
-Flags override HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the
---config file. The worker writes its addresses to ready.json in the data
-directory.
+These flags start a worker by hand. For all other keys, such as disk limits and
+the Python index, see "man hearth.hcl" or docs/configuration.md. Flags override
+HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the --config file. The
+worker writes its addresses to ready.json in the data directory.
 
-Except for drain and undrain, the subcommands control the local worker through a
-socket in --data-dir. Run them as the worker's user or root.`,
+The subcommands list, drain and undrain ask the masters. The others control the
+local worker through a socket in --data-dir: run them as its user or root.`,
 		Example: "  hearth worker\n" +
 			"  hearth worker --data-dir /var/lib/hearth --bind 10.0.0.9 --tls-dir /etc/hearth/tls \\\n" +
 			"    --join 10.0.0.1,10.0.0.2,10.0.0.3 --cores 16 --memory 64g --label rack=a7\n" +
@@ -56,8 +57,7 @@ socket in --data-dir. Run them as the worker's user or root.`,
 	config.BindWorkerFlags(cmd.Flags())
 	cmd.Flags().StringVar(&file, "config", "", "HCL configuration file")
 	groupWorkerFlags(cmd)
-	cmd.AddCommand(newWorkerStatus(s), newWorkerRestart(s), newWorkerStop(s),
-		newWorkerRejoin(s), newWorkerDecommission(s))
+	cmd.AddCommand(newWorkerStatus(s), newWorkerRestart(s), newWorkerStop(s), newWorkerRejoin(s))
 	return cmd
 }
 

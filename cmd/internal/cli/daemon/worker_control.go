@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/config"
@@ -74,11 +75,8 @@ worker has no leader session.`,
 		Args:    cobra.NoArgs,
 	}
 	flags.bind(cmd)
-	out.Bind(cmd)
+	out.BindWide(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := out.Validate(); err != nil {
-			return err
-		}
 		control, err := flags.control(cmd, s)
 		if err != nil {
 			return err
@@ -119,48 +117,46 @@ func workerStatusTable(w io.Writer, v admin.Status) error {
 		state = "restarting"
 	}
 	_, _ = fmt.Fprintf(w, "%s  %s\nprocess     %d, incarnation %d\n", v.Worker, state, v.Process.PID, v.Incarnation)
-	_, _ = fmt.Fprintf(w, "cluster     %s, epoch %d, term %d\nleader      %s\n",
-		cmdutil.OrDash(v.Cluster), v.Epoch, v.Term, cmdutil.OrDash(v.Leader))
-	_, _ = fmt.Fprintf(w, "offer       %d cores, %d MiB\n", v.Offer.Cores, v.Offer.MemoryMiB)
-	_, _ = fmt.Fprintf(w, "host used   %s cores, %s MiB of memory, %s MiB of scratch disk\n",
-		measured(v.HostUsed.Cores), measured(v.HostUsed.MemoryMiB), measured(v.HostUsed.DiskMiB))
+	cluster := cmdutil.OrDash(v.Cluster)
+	if cmdutil.IsWide(w) {
+		cluster += fmt.Sprintf(", epoch %d, term %d", v.Epoch, v.Term)
+	}
+	_, _ = fmt.Fprintf(w, "cluster     %s\nleader      %s\n", cluster, cmdutil.OrDash(v.Leader))
+	_, _ = fmt.Fprintf(w, "offer       %d cores, %s of memory\n", v.Offer.Cores, cmdutil.Size(v.Offer.MemoryMiB))
+	cores, memory, disk := usedTexts(v.HostUsed)
+	_, _ = fmt.Fprintf(w, "host used   %s cores, %s of memory, %s of scratch disk\n", cores, memory, disk)
 	if v.StatsFault != "" {
-		_, _ = fmt.Fprintf(w, "warning     %s\n", v.StatsFault)
+		cmdutil.Paragraph(w, "warning     ", v.StatsFault)
 	}
 	_, _ = fmt.Fprintf(w, "addresses   gRPC %s, Serf %s, HTTP %s\n",
 		v.Offer.GRPCAddr, v.Offer.SerfAddr, v.Offer.HTTPAddr)
 	if v.Recovered != (admin.Recovered{}) {
 		_, _ = fmt.Fprintf(w, "last start  %s\n", formatAdoption(v.Recovered))
 	}
+	if len(v.Executors) == 0 {
+		_, err := fmt.Fprintln(w, "executors   none")
+		return err
+	}
 	_, _ = fmt.Fprintln(w)
-	t := cmdutil.NewTable(w, "EXECUTOR", "STATE", "PID", "CORES USED", "MEMORY MIB USED", "DISK MIB USED")
+	t := cmdutil.NewTable(w, "EXECUTOR", "STATE", "PID", "CPU USED", "MEM USED", "SCRATCH")
 	for _, e := range v.Executors {
-		cores, memory := measured(e.Used.Cores), measured(e.Used.MemoryMiB)
+		cores, memory, disk := usedTexts(e.Used)
 		if e.Cores > 0 { // it has not exited
-			cores, memory = fmt.Sprintf("%s of %d", cores, e.Cores), fmt.Sprintf("%s of %d", memory, e.MemoryMiB)
+			cores, memory = fmt.Sprintf("%s of %d", cores, e.Cores), memory+" of "+cmdutil.Size(e.MemoryMiB)
 		}
-		t.Row(e.ID, e.State, e.PID, cores, memory, measured(e.Used.DiskMiB))
+		t.Row(e.ID, e.State, e.PID, cores, memory, disk)
 	}
 	return t.Flush()
 }
 
-// measured formats a value of an api.UsedView.
-func measured[T int64 | float64](value *T) string {
-	if value == nil {
-		return "-"
-	}
-	return fmt.Sprint(*value)
+// usedTexts formats each value of u, or returns "-" for one that is not measured.
+func usedTexts(u api.UsedView) (cores, memory, disk string) {
+	return cmdutil.OrDash(cmdutil.UsedCores(u.Cores)),
+		cmdutil.OrDash(cmdutil.UsedSize(u.MemoryMiB)), cmdutil.OrDash(cmdutil.UsedSize(u.DiskMiB))
 }
 
 func formatAdoption(h admin.Recovered) string {
-	return fmt.Sprintf("%s adopted, %d already exited", countExecutors(h.Adopted), h.Ended)
-}
-
-func countExecutors(n int) string {
-	if n == 1 {
-		return "1 executor"
-	}
-	return fmt.Sprintf("%d executors", n)
+	return fmt.Sprintf("%s adopted, %d already exited", model.Plural(h.Adopted, "executor"), h.Ended)
 }
 
 // handoverFlags are the flags of commands that leave executors running.
@@ -170,15 +166,16 @@ type handoverFlags struct {
 }
 
 func (f *handoverFlags) bind(fs *pflag.FlagSet) {
-	fs.DurationVar(&f.window, "window", admin.DefaultRestartWindow,
+	cmdutil.DurationVar(fs, &f.window, "window", admin.DefaultRestartWindow,
 		fmt.Sprintf("how long executors are kept without a worker, %s to %s",
-			admin.MinRestartWindow, admin.MaxRestartWindow))
+			model.FormatDuration(admin.MinRestartWindow), model.FormatDuration(admin.MaxRestartWindow)))
 	fs.BoolVar(&f.force, "force", false, "proceed even if there is no leader")
 }
 
 func (f *handoverFlags) check() error {
 	if f.window < admin.MinRestartWindow || f.window > admin.MaxRestartWindow {
-		return cmdutil.Usagef("--window %s: must be %s to %s", f.window, admin.MinRestartWindow, admin.MaxRestartWindow)
+		return cmdutil.Usagef("--window %s: must be %s to %s", model.FormatDuration(f.window),
+			model.FormatDuration(admin.MinRestartWindow), model.FormatDuration(admin.MaxRestartWindow))
 	}
 	return nil
 }
@@ -212,7 +209,7 @@ elected leader may then declare the worker dead and replace its executors.`,
 	handover.bind(cmd.Flags())
 	out.Bind(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := errors.Join(out.Validate(), handover.check()); err != nil {
+		if err := handover.check(); err != nil {
 			return err
 		}
 		control, err := flags.control(cmd, s)
@@ -260,13 +257,18 @@ func awaitSuccessor(
 			formatAdoption(last.Recovered), err)
 	}
 	return last, fmt.Errorf("worker did not come back (check its log); "+
-		"its executors are killed unless it starts within %s of the restart: %w", window, err)
+		"its executors are killed unless it starts within %s of the restart: %w", model.FormatDuration(window), err)
 }
 
 // pollWorker calls done until it returns true or the timeout expires.
 func pollWorker(ctx context.Context, atMost time.Duration, done func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, atMost)
 	defer cancel()
+	return pollUntil(ctx, done)
+}
+
+// pollUntil calls done until it returns true or ctx ends.
+func pollUntil(ctx context.Context, done func(context.Context) (bool, error)) error {
 	tick := time.NewTicker(workerPoll)
 	defer tick.Stop()
 	var last error
@@ -296,18 +298,18 @@ func newWorkerStop(s cmdutil.Streams) *cobra.Command {
 		Long: `Stop the local worker and wait for it to exit. As on SIGTERM, it stops its
 executors and leaves the cluster.
 
-With --keep, executors keep running and the next worker process adopts them. If
-none starts within --window, they are killed and replaced.`,
-		Example: "  hearth worker stop --data-dir /var/lib/hearth --keep --window 5m",
+With --keep-executors, they keep running and the next worker process adopts them.
+If none starts within --window, they are killed and replaced.`,
+		Example: "  hearth worker stop --data-dir /var/lib/hearth --keep-executors --window 5m",
 		Args:    cobra.NoArgs,
 	}
 	flags.bind(cmd)
 	handover.bind(cmd.Flags())
-	cmd.Flags().BoolVar(&keep, "keep", false, "leave executors running for the next worker process to adopt")
+	cmd.Flags().BoolVar(&keep, "keep-executors", false, "leave executors running for the next worker process to adopt")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		hasHandoverFlags := cmd.Flags().Changed("window") || handover.force
 		if hasHandoverFlags && !keep {
-			return cmdutil.Usagef("worker stop: --window and --force require --keep")
+			return cmdutil.Usagef("worker stop: --window and --force require --keep-executors")
 		}
 		if err := handover.check(); err != nil {
 			return err
@@ -335,9 +337,10 @@ none starts within --window, they are killed and replaced.`,
 		}
 		what := "terminated "
 		if keep {
-			what = "start it within " + handover.window.String() + " to adopt "
+			what = "start it within " + model.FormatDuration(handover.window) + " to adopt "
 		}
-		_, err = fmt.Fprintf(s.Out, "%s stopped: %s%s\n", v.Worker, what, countExecutors(len(liveExecutors(v))))
+		what += model.Plural(len(liveExecutors(v)), "executor")
+		_, err = fmt.Fprintf(s.Out, "%s stopped: %s\n", v.Worker, what)
 		return err
 	}
 	return cmd
@@ -353,54 +356,67 @@ func liveExecutors(v admin.Status) []admin.StatusExecutor {
 	return out
 }
 
-func newWorkerDecommission(s cmdutil.Streams) *cobra.Command {
-	var flags workerFlags
-	var terms cmdutil.DrainFlags
-	var wait bool
-	var timeout time.Duration
-	cmd := &cobra.Command{
-		Use:   "decommission",
-		Short: "Drain the local worker",
-		Long: `Make the local worker ask the leader to drain it. Unlike "hearth drain", this
-needs no token, but the worker must have a leader session. Sending SIGPWR to the
-worker does the same with the default deadline.`,
-		Example: "  hearth worker decommission --data-dir /var/lib/hearth --deadline 5m --block-until-idle",
-		Args:    cobra.NoArgs,
-	}
-	flags.bind(cmd)
-	terms.Bind(cmd.Flags())
-	cmd.Flags().BoolVar(&wait, "block-until-idle", false,
-		"wait until the worker is empty and its logs are archived, up to --timeout")
-	cmd.Flags().DurationVar(&timeout, "timeout", cmdutil.DefaultDrainDeadline+10*time.Minute, "maximum time to wait")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		t, err := terms.Terms(cmd.Flags())
-		if err != nil {
-			return err
-		}
-		control, err := flags.control(cmd, s)
-		if err != nil {
-			return err
-		}
-		v, err := control.Decommission(cmd.Context(), t)
-		if err != nil {
-			return err
-		}
-		if wait {
-			err = pollWorker(cmd.Context(), timeout, func(ctx context.Context) (bool, error) {
-				v, err = control.Status(ctx)
-				return len(liveExecutors(v)) == 0 && !v.Archiving, err
-			})
-			if err != nil && len(liveExecutors(v)) == 0 && v.Archiving {
-				return fmt.Errorf("%s has not archived its logs yet (see the alarms in hearth status): %w",
-					v.Worker, err)
-			}
-			if err != nil {
-				return fmt.Errorf("%s is draining and still runs %s: %w",
-					v.Worker, countExecutors(len(liveExecutors(v))), err)
-			}
-		}
-		_, err = fmt.Fprintf(s.Out, "%s decommissioned: %s running\n", v.Worker, countExecutors(len(liveExecutors(v))))
+// BindDataDir registers the --data-dir of DrainSelf.
+func BindDataDir(cmd *cobra.Command, usage string) {
+	all := pflag.NewFlagSet("worker", pflag.ContinueOnError)
+	config.BindWorkerFlags(all)
+	flag := all.Lookup("data-dir")
+	flag.Usage, flag.DefValue = usage, ""
+	cmd.Flags().AddFlag(flag)
+}
+
+// DrainSelf makes the local worker ask the leader to drain it, and prints the result. cmd must have --config and the
+// flag of BindDataDir. With wait, it blocks until the worker is empty and its logs are archived, or until ctx ends.
+func DrainSelf(
+	ctx context.Context, cmd *cobra.Command, s cmdutil.Streams, out cmdutil.Output, terms model.DrainTerms, wait bool,
+) error {
+	flags := workerFlags{file: cmd.Flag("config").Value.String()}
+	control, err := flags.control(cmd, s)
+	if err != nil {
 		return err
 	}
-	return cmd
+	v, err := control.Decommission(ctx, terms)
+	if err != nil {
+		return err
+	}
+	result := "is draining and runs " + model.Plural(len(liveExecutors(v)), "executor")
+	if wait {
+		v, err = awaitEmpty(ctx, control, v)
+		if err != nil {
+			return err
+		}
+		result = "is drained"
+	}
+	return out.Print(s.Out, v, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, v.Worker, result)
+		return err
+	})
+}
+
+// awaitEmpty waits until the worker, whose latest status is v, has no executors and no logs left to archive. It fails
+// if the worker's process exits. A restart keeps the process.
+func awaitEmpty(ctx context.Context, control admin.Client, v admin.Status) (admin.Status, error) {
+	exited := false
+	err := pollUntil(ctx, func(ctx context.Context) (bool, error) {
+		now, err := control.Status(ctx)
+		if err == nil {
+			v = now
+			return len(liveExecutors(v)) == 0 && !v.Archiving, nil
+		}
+		if running, checkErr := supervisor.IsRunning(v.Process); checkErr == nil && !running {
+			exited = true
+			return true, nil
+		}
+		return false, err
+	})
+	left := len(liveExecutors(v))
+	switch {
+	case exited:
+		return v, fmt.Errorf("%s stopped before its drain was complete", v.Worker)
+	case err == nil:
+		return v, nil
+	case left == 0 && v.Archiving:
+		return v, fmt.Errorf("%s has not archived its logs yet (see the alarms in hearth status): %w", v.Worker, err)
+	}
+	return v, fmt.Errorf("%s is draining and still runs %s: %w", v.Worker, model.Plural(left, "executor"), err)
 }

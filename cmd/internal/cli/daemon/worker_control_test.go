@@ -58,7 +58,7 @@ func TestWorkerStatus_Table(t *testing.T) {
 	if err := workerStatusTable(&out, v); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"worker-1", "m:1", "2 executors adopted, 1 already exited", "app/0", "4711", "1.5 of 2", "- of 512", "a hung mount"} {
+	for _, want := range []string{"worker-1", "m:1", "2 executors adopted, 1 already exited", "app/0", "4711", "1.5 of 2", "- of 512m", "a hung mount"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, out.String())
 		}

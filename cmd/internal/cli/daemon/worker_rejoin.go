@@ -36,7 +36,7 @@ stopped worker.`,
 		Example: "  hearth worker rejoin --data-dir /var/lib/hearth",
 		Args:    cobra.NoArgs,
 	}
-	flags.bind(cmd, "masters", "tls-dir", "tls-ca-file", "tls-cert-file", "tls-key-file")
+	flags.bind(cmd, "masters", "tls-dir")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		conf, err := flags.load(cmd, s)
@@ -134,7 +134,7 @@ func confirmRejoin(s cmdutil.Streams, yes bool, own, theirs string, running int)
 	_, _ = fmt.Fprintf(s.Err, "worker's cluster: %s\nmasters' cluster: %s\n", own, theirs)
 	if running > 0 {
 		_, _ = fmt.Fprintf(s.Err, "%s still running; the new leader kills executors it does not know\n",
-			countExecutors(running))
+			model.Plural(running, "executor"))
 	}
 	return cmdutil.Confirm(s, yes, "worker rejoin", "Leave cluster "+own+"?")
 }

@@ -28,14 +28,14 @@ func NewDemo(s cmdutil.Streams) *cobra.Command {
 	var f demoFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run a failover demo on a local cluster",
+		Short: "Try Hearth on a local cluster, and watch it survive a failure",
 		Long: `Start a local cluster and run a word count over the Go distribution's source
 files. A quarter of the way through, the demo kills the leader and a worker with
 SIGKILL. It then verifies the result and stops the cluster. It prints a timeline
 and exits with 1 on failure.
 
 Use --keep to leave the cluster running in the background, and add --no-job to
-only start it. With --spark-home, that cluster can run Spark applications and
+only start it. With --spark-home, that cluster can run Spark jobs and
 serves Spark Connect. With --secure, the CA is in DIR/tls/authority.`,
 		Example: "  hearth demo\n" +
 			"  hearth demo --input /usr/share/doc\n" +
@@ -64,8 +64,8 @@ func (f *demoFlags) bind(cmd *cobra.Command) {
 		"directory for data and logs; must be empty or from an earlier demo (default: a temporary directory)")
 	fs.StringVar(&f.conf.Input, "input", "",
 		"directory of files to count (default: the .go files of the Go distribution)")
-	fs.IntVar(&f.conf.Masters, "masters", demo.DefaultMasters, "number of masters")
-	fs.IntVar(&f.conf.Workers, "workers", demo.DefaultWorkers, "number of workers")
+	fs.IntVar(&f.conf.Masters, "master-count", demo.DefaultMasters, "number of masters")
+	fs.IntVar(&f.conf.Workers, "worker-count", demo.DefaultWorkers, "number of workers")
 	fs.IntVar(&f.conf.WorkerCores, "worker-cores", demo.DefaultWorkerCores, "cores per worker")
 	fs.StringVar(&f.conf.WorkerMemory, "worker-memory", demo.DefaultWorkerMemory, "memory per worker")
 	fs.StringArrayVar(&f.conf.SparkHomes, "spark-home", nil, "Spark installation for the workers (repeatable)")
@@ -76,14 +76,11 @@ func (f *demoFlags) bind(cmd *cobra.Command) {
 	f.out.Bind(cmd)
 	cmdutil.GroupFlags(cmd, "Demo flags", "keep", "no-job", "stop", "dir", "input", "output")
 	cmdutil.GroupFlags(cmd, "Cluster flags",
-		"spark-home", "secure", "masters", "workers", "worker-cores", "worker-memory")
+		"spark-home", "secure", "master-count", "worker-count", "worker-cores", "worker-memory")
 }
 
 // check validates the flags that demo.Config does not cover.
 func (f *demoFlags) check(cmd *cobra.Command) error {
-	if err := f.out.Validate(); err != nil {
-		return err
-	}
 	hasStartFlags := f.conf.Keep || f.conf.NoJob || cmd.Flags().Changed("input")
 	switch {
 	case f.stop && f.conf.Dir == "":

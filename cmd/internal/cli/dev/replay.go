@@ -16,7 +16,7 @@ import (
 // Range of --load.
 const minLoad, maxLoad = 0.01, 10
 
-// replayFlags are the flags of `hearth simulate` that apply to traces.
+// replayFlags are the flags of `hearth operator simulate` that apply to traces.
 type replayFlags struct {
 	workers, settings []string
 	load              float64
@@ -65,7 +65,7 @@ func (f *replayFlags) replay(
 		return nil, cmdutil.Usagef("trace %s: %w", path, err)
 	}
 	if trace.Truncated {
-		fmt.Fprintln(warnings, "hearth: this history lacks older records; use `hearth history --limit 0` for all")
+		fmt.Fprintln(warnings, "hearth: this list lacks older jobs; use `hearth job list --all --limit 0` for all")
 	}
 	switch report, err := trace.Replay(ctx, opt); {
 	case err == nil:
@@ -89,7 +89,7 @@ func replayTable(r *simulate.Report) func(io.Writer) error {
 			return err
 		}
 		fmt.Fprintln(w)
-		t := cmdutil.NewTable(w, "OMITTED", "RECORDS", "FIRST")
+		t := cmdutil.NewTable(w, "OMITTED", "RECORDS", "FIRST").Shorten("OMITTED", "FIRST")
 		for _, o := range r.Omitted {
 			t.Row(o.Reason, o.Records, o.First)
 		}
@@ -107,5 +107,5 @@ func waitsTable(w io.Writer, group string, rows []simulate.Waits) error {
 }
 
 func rounded(milli int64) string {
-	return (time.Duration(milli) * time.Millisecond).Round(time.Second).String()
+	return cmdutil.Span((time.Duration(milli) * time.Millisecond).Round(time.Second))
 }

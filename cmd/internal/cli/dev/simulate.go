@@ -17,13 +17,13 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// NewSimulate returns the `hearth simulate` command.
+// NewSimulate returns the `hearth operator simulate` command.
 func NewSimulate(s cmdutil.Streams) *cobra.Command {
 	var out cmdutil.Output
 	var flags replayFlags
 	cmd := &cobra.Command{
 		Use:   "simulate FILE",
-		Short: "Run the scheduler on a scenario or past jobs, without a cluster",
+		Short: "Try other workers or settings on past jobs, without a cluster",
 		Long: `Run a JSON scenario through the real scheduler and state machine, and print the
 placements after each step and the final state. FILE may be "-" for stdin.
 Launches and kills take effect immediately.
@@ -37,21 +37,20 @@ without a user shares one.
 
 An invalid scenario is reported with its step number and exit code 2.
 
-With --workers, FILE is a trace: the output of "hearth history -o json" or a log
-in the Standard Workload Format (SWF), optionally gzipped. It is replayed in
-virtual time, to report waits, utilization and the work lost to preemption.
+With --workers, FILE is a trace: the JSON of "hearth job list --all --limit 0" or
+a log in the Standard Workload Format (SWF), optionally gzipped. Its terminated
+jobs are replayed in virtual time, to report waits, utilization and the work lost
+to preemption.
+
 Settings start from the defaults, not from those of a cluster. --set takes the
 names of "hearth settings set", and queue.NAME.OPTION for queues.`,
 		Example: `  echo '{"steps":[{"op":"add_worker","id":"w1","cores":8,"memory_mib":8192},
-                  {"op":"submit_app","app":"A","executor_cores":2}]}' | hearth simulate -
-  hearth history --limit 0 -o json > week.json
-  hearth simulate week.json --workers 10x16x64g --set policy=fair
-  hearth simulate log.swf.gz --workers 8x16 --load 0.8`,
+                  {"op":"submit_app","app":"A","executor_cores":2}]}' | hearth operator simulate -
+  hearth job list --all --limit 0 -o json > week.json
+  hearth operator simulate week.json --workers 10x16x64g --set policy=fair
+  hearth operator simulate log.swf.gz --workers 8x16 --load 0.8`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := out.Validate(); err != nil {
-				return err
-			}
 			in, path := cmd.InOrStdin(), args[0]
 			if path != "-" {
 				f, err := os.Open(path)
@@ -75,7 +74,7 @@ names of "hearth settings set", and queue.NAME.OPTION for queues.`,
 			return out.Print(s.Out, res, simulationTable(res))
 		},
 	}
-	out.Bind(cmd)
+	out.BindWide(cmd)
 	flags.bind(cmd.Flags())
 	return cmd
 }
@@ -88,7 +87,7 @@ func runScenario(r io.Reader, path string) (*simulate.Result, error) {
 	}
 	sc, err := simulate.Read(data)
 	if err != nil && !bytes.Contains(data, []byte(`"steps"`)) {
-		return nil, cmdutil.Usagef("scenario %s: %w; to replay a history or an SWF file, add --workers", path, err)
+		return nil, cmdutil.Usagef("scenario %s: %w; to replay a job list or an SWF file, add --workers", path, err)
 	}
 	if err != nil {
 		return nil, cmdutil.Usagef("scenario %s: %w", path, err)
@@ -105,7 +104,8 @@ func runScenario(r io.Reader, path string) (*simulate.Result, error) {
 
 func simulationTable(r *simulate.Result) func(io.Writer) error {
 	return func(w io.Writer) error {
-		t := cmdutil.NewTable(w, "STEP", "PLACED", "WORKER", "CORES", "MEMORY MIB", "PROFILE", "RESOURCES")
+		t := cmdutil.NewTable(w, "STEP", "PLACED", "WORKER", "CORES", "MEMORY", "PROFILE", "RESOURCES").
+			OmitEmpty("RESOURCES").Shorten("RESOURCES")
 		for _, st := range r.Steps {
 			if len(st.Placements) == 0 {
 				t.Row(st.Step, "", "", "", "", "", "")
@@ -119,7 +119,7 @@ func simulationTable(r *simulate.Result) func(io.Writer) error {
 				if p.Executor != nil {
 					what, profile = fmt.Sprintf("%s/%d", p.App, *p.Executor), fmt.Sprint(*p.Profile)
 				}
-				t.Row(st.Step, what, p.Worker, p.Cores, p.MemoryMiB, profile, addressText(p.Resources))
+				t.Row(st.Step, what, p.Worker, p.Cores, cmdutil.Size(p.MemoryMiB), profile, addressText(p.Resources))
 			}
 		}
 		if err := t.Flush(); err != nil {
@@ -144,7 +144,7 @@ func simulatedApps(w io.Writer, r *simulate.Result) *cmdutil.Table {
 	if len(r.Final.Apps) == 0 {
 		return nil
 	}
-	t := cmdutil.NewTable(w, "APP", "STATE", "CORES", "EXECUTORS", "WHY")
+	t := cmdutil.NewTable(w, "APP", "STATE", "CORES", "EXECUTORS", "WHY").OmitEmpty("WHY").Shorten("WHY")
 	for _, a := range r.Final.Apps {
 		t.Row(a.App, a.State, a.Cores, executorText(a.Executors), a.Why)
 	}
@@ -155,7 +155,7 @@ func simulatedDrivers(w io.Writer, r *simulate.Result) *cmdutil.Table {
 	if len(r.Final.Drivers) == 0 {
 		return nil
 	}
-	t := cmdutil.NewTable(w, "DRIVER", "STATE", "WORKER", "WHY")
+	t := cmdutil.NewTable(w, "DRIVER", "STATE", "WORKER", "WHY").OmitEmpty("WHY").Shorten("WHY")
 	for _, d := range r.Final.Drivers {
 		t.Row(d.Driver, d.State, d.Worker, d.Why)
 	}
@@ -166,9 +166,10 @@ func simulatedWorkers(w io.Writer, r *simulate.Result) *cmdutil.Table {
 	if len(r.Final.Workers) == 0 {
 		return nil
 	}
-	t := cmdutil.NewTable(w, "WORKER", "CORES USED", "MEMORY MIB USED", "RESOURCES USED")
+	t := cmdutil.NewTable(w, "WORKER", "CORES ALLOCATED", "MEMORY ALLOCATED", "RESOURCES").
+		OmitEmpty("RESOURCES").Shorten("RESOURCES")
 	for _, x := range r.Final.Workers {
-		t.Row(x.ID, x.CoresAllocated, x.MemoryAllocatedMiB, addressText(x.ResourcesAllocated))
+		t.Row(x.ID, x.CoresAllocated, cmdutil.Size(x.MemoryAllocatedMiB), addressText(x.ResourcesAllocated))
 	}
 	return t
 }

@@ -2,7 +2,9 @@ package operator
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,82 +17,85 @@ import (
 const (
 	// auditPoll is the polling interval of --follow.
 	auditPoll         = time.Second
-	defaultAuditLines = 100
+	defaultAuditLimit = 100
+	// auditObjectWidth fits every ID. A longer object, such as a list of settings, may be cut.
+	auditObjectWidth = 30
+	// auditActionWidth fits every action, except for a name at its end, as in "create submitter token for ann".
+	auditActionWidth = 23
 )
 
-// AuditView is the output of `hearth audit -o json`. With -f, each event is a separate object.
+// AuditView is the output of `hearth operator audit -o json`. With -f, each event is a separate object.
 type AuditView struct {
 	Version int             `json:"version"`
 	Lines   []api.AuditView `json:"lines"`
 }
 
 type auditFlags struct {
-	cluster   cmdutil.ClusterFlags
-	out       cmdutil.Output
-	since     string
-	principal string
-	app       string
-	lines     int
-	follow    bool
+	cluster cmdutil.ClusterFlags
+	out     cmdutil.Output
+	since   time.Duration
+	user    *cmdutil.UserFlag
+	job     string
+	limit   int
+	follow  bool
 }
 
-// NewAudit returns the `hearth audit` command.
-func NewAudit(s cmdutil.Streams) *cobra.Command {
+func newAudit(s cmdutil.Streams) *cobra.Command {
 	var f auditFlags
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "Show the audit log",
+		Short: "Show who changed what, and which requests were denied",
 		Long: `Show the audit log, oldest event first. The log records every request that
-changed the cluster or was denied, with its principal, credential type, source
-host and target. Similar denied requests are merged into one event.
+changed the cluster or was denied, with its user and its object. -o wide adds
+the credential type and the source host. Similar denied requests are merged into
+one event.
 
-The log is replicated, so any master can serve it. For each principal, it keeps
+The log is replicated, so any master can serve it. For each user, it keeps
 the latest 2000 changes to the cluster, such as tokens and secrets. It also
 keeps their latest 1000 events about jobs and 500 denials, for 90 days.
 Every master writes each event to its own log too.`,
-		Example: "  hearth audit --since 2h --user ann\n" +
-			"  hearth audit --app app-20261130061500-0003 -o json\n" +
-			"  hearth audit -f",
+		Example: "  hearth operator audit --since 2h --user ann\n" +
+			"  hearth operator audit --job app-20261130061500-0003 -o json\n" +
+			"  hearth operator audit -f",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd, s) },
 	}
-	cmd.Flags().StringVar(&f.since, "since", "",
-		"only show events since this duration ago (2h) or time (2026-11-30T06:15:00Z)")
-	cmd.Flags().StringVar(&f.principal, "principal", "", "only show events of this principal")
-	cmd.Flags().Var((*cmdutil.UserFlag)(&f.principal), "user", "same as --principal")
-	cmd.Flags().StringVar(&f.app, "app", "", "only show events for this application and its executors")
-	cmd.Flags().IntVar(&f.lines, "lines", defaultAuditLines,
-		"maximum number of most recent events to show; 0 shows all")
+	cmdutil.DurationVar(cmd.Flags(), &f.since, "since", 0, "only events within this duration, such as 2h or 7d")
+	f.user = cmdutil.BindUser(cmd, "only events of this user, master or worker")
+	cmd.Flags().StringVar(&f.job, "job", "", "only events about the job with this ID, and about its executors")
+	cmd.Flags().IntVar(&f.limit, "limit", defaultAuditLimit,
+		"show at most this many events, the latest ones; 0 means all")
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "keep printing new events")
 	f.cluster.Bind(cmd)
-	f.out.Bind(cmd)
+	f.out.BindList(cmd)
 	return cmd
 }
 
 func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
-	if err := f.out.Validate(); err != nil {
-		return err
-	}
-	since, err := parseSince(f.since, time.Now())
-	if err != nil {
-		return err
-	}
-	if f.lines < 0 {
-		return cmdutil.Usagef("--lines %d: must not be negative", f.lines)
+	if f.limit < 0 {
+		return cmdutil.Usagef("--limit %d: must not be negative", f.limit)
 	}
 	c, err := f.cluster.Connect(cmd, s)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	req := api.AuditRequest{SinceMs: since, Principal: f.principal, App: model.JobID(f.app), Limit: f.lines}
+	req := api.AuditRequest{Principal: f.user.String(), App: model.JobID(f.job), Limit: f.limit}
+	if f.since > 0 {
+		req.SinceMs = time.Now().Add(-f.since).UnixMilli()
+	}
 	resp, err := f.newest(cmd, c, req)
 	if err != nil {
 		return err
 	}
 	if !f.follow {
 		v := AuditView{Version: api.ViewVersion, Lines: auditViews(resp.Lines)}
-		return f.out.Print(s.Out, v, func(w io.Writer) error { return auditTable(w, v.Lines, true) })
+		hint := "no events match"
+		if f.job != "" {
+			hint += "; --job takes a full ID, as shown by `hearth job list --all`"
+		}
+		table := func(w io.Writer) error { return auditTable(w, v.Lines, false) }
+		return f.out.Print(s.Out, v, orEmpty(s, len(v.Lines), hint, table))
 	}
 	return f.followFrom(cmd, s, c, req, resp)
 }
@@ -151,20 +156,27 @@ func (f *auditFlags) followFrom(
 	}
 }
 
+// show prints one batch of --follow. Only the first batch of a table or of CSV has the header.
 func (f *auditFlags) show(w io.Writer, lines []model.AuditLine, head bool) error {
-	views := auditViews(lines)
-	if f.out.Format != cmdutil.FormatJSON {
-		if len(views) == 0 && !head {
-			return nil
+	v := AuditView{Lines: auditViews(lines)}
+	if f.out.Format == cmdutil.FormatJSON {
+		for _, line := range v.Lines {
+			if err := cmdutil.PrintJSONLine(w, line); err != nil {
+				return err
+			}
 		}
-		return auditTable(w, views, head)
+		return nil
 	}
-	for _, v := range views {
-		if err := cmdutil.PrintJSONLine(w, v); err != nil {
-			return err
-		}
+	var batch strings.Builder
+	if err := f.out.Print(&batch, v, func(w io.Writer) error { return auditTable(w, v.Lines, true) }); err != nil {
+		return err
 	}
-	return nil
+	text := batch.String()
+	if !head {
+		_, text, _ = strings.Cut(text, "\n")
+	}
+	_, err := io.WriteString(w, text)
+	return err
 }
 
 func auditViews(lines []model.AuditLine) []api.AuditView {
@@ -175,29 +187,23 @@ func auditViews(lines []model.AuditLine) []api.AuditView {
 	return out
 }
 
-func auditTable(w io.Writer, lines []api.AuditView, head bool) error {
-	t := cmdutil.NewTable(w)
-	if head {
-		t.Row("TIME", "PRINCIPAL", "CREDENTIAL", "FROM", "ACTION", "OBJECT", "OUTCOME", "COUNT", "REASON")
+// auditTable shows exact times if live is set, because the age of an event that has just arrived says nothing.
+func auditTable(w io.Writer, lines []api.AuditView, live bool) error {
+	t := cmdutil.NewTable(w, "TIME", "USER", "CREDENTIAL", "FROM", "ACTION", "OBJECT", "OUTCOME", "REASON").
+		WideOnly("CREDENTIAL", "FROM").Abbreviate("USER").Shorten("ACTION", "OBJECT", "REASON").
+		Favor("ACTION", auditActionWidth).Favor("OBJECT", auditObjectWidth)
+	if !live { // later events must fit the header
+		t.OmitEmpty("REASON")
 	}
 	for _, l := range lines {
-		t.Row(l.At, l.Principal, l.Credential, l.From, l.Action, l.Object, l.Outcome, l.Count, l.Reason)
+		at, outcome := timeText(w, l.At), l.Outcome
+		if live {
+			at = cmdutil.Time(l.At).Exact()
+		}
+		if l.Count > 1 {
+			outcome += fmt.Sprintf(" x%d", l.Count)
+		}
+		t.Row(at, l.Principal, l.Credential, l.From, l.Action, l.Object, outcome, l.Reason)
 	}
 	return t.Flush()
-}
-
-// parseSince converts a timestamp or a duration before now to Unix milliseconds. It returns 0 for
-// an empty string.
-func parseSince(text string, now time.Time) (int64, error) {
-	if text == "" {
-		return 0, nil
-	}
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d).UnixMilli(), nil
-	}
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return 0, cmdutil.Usagef("--since %q: want a duration such as 2h, or a time such as 2026-11-30T06:15:00Z", text)
-	}
-	return at.UnixMilli(), nil
 }

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -15,41 +16,13 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
-const day = 24 * time.Hour
-
-// CAView is the output of `hearth ca show -o json`.
+// CAView is the output of `hearth operator ca show -o json`.
 type CAView struct {
 	Version      int           `json:"version"`
 	Certificates []ca.CertInfo `json:"certificates"`
 }
 
-type lifetimeFlags struct {
-	days     int
-	lifetime time.Duration
-	both     func() bool // reports whether both flags were set
-}
-
-func (f *lifetimeFlags) bind(cmd *cobra.Command, days int, usage string) {
-	cmd.Flags().IntVar(&f.days, "days", days, usage)
-	cmd.Flags().DurationVar(&f.lifetime, "lifetime", 0, "validity as a duration, such as 12h (alternative to --days)")
-	f.both = func() bool { return cmd.Flags().Changed("days") && cmd.Flags().Changed("lifetime") }
-}
-
-// get returns the requested lifetime, or zero if there is none.
-func (f *lifetimeFlags) get() (time.Duration, error) {
-	switch {
-	case f.both():
-		return 0, cmdutil.Usagef("--days and --lifetime are mutually exclusive")
-	case f.lifetime < 0 || f.days < 0 || f.days > int(ca.MaxLifetime/day):
-		return 0, cmdutil.Usagef("lifetime must be between %s and %d days", ca.MinLifetime, int(ca.MaxLifetime/day))
-	case f.lifetime > 0:
-		return f.lifetime, nil
-	}
-	return time.Duration(f.days) * day, nil
-}
-
-// NewCA returns the `hearth ca` command.
-func NewCA(s cmdutil.Streams) *cobra.Command {
+func newCA(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ca",
 		Short: "Manage TLS certificates",
@@ -59,11 +32,11 @@ needs the CA directory, so keep it private.
 
 Pass an issued directory to daemons and commands with --tls-dir. Daemons reload
 renewed certificates without a restart.`,
-		Example: "  hearth ca init ca --cluster prod\n" +
-			"  hearth ca issue --ca ca --role master --name m1 --san 10.0.0.1 --out m1\n" +
-			"  hearth ca issue --ca ca --role worker --name w1 --san 10.0.0.9 --out w1\n" +
-			"  hearth ca issue --ca ca --role client --name alice --out alice\n" +
-			"  hearth ca renew --ca ca m1 w1 alice",
+		Example: "  hearth operator ca init ca --cluster prod\n" +
+			"  hearth operator ca issue master/m1 --san 10.0.0.1\n" +
+			"  hearth operator ca issue worker/w1 --san 10.0.0.9\n" +
+			"  hearth operator ca issue client/alice --expires 90d\n" +
+			"  hearth operator ca renew m1 w1 alice",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -73,7 +46,7 @@ renewed certificates without a restart.`,
 
 func newCAInit(s cmdutil.Streams) *cobra.Command {
 	var cluster string
-	var life lifetimeFlags
+	var lifetime time.Duration
 	cmd := &cobra.Command{
 		Use:   "init DIR",
 		Short: "Create a CA and a gossip key",
@@ -81,10 +54,6 @@ func newCAInit(s cmdutil.Streams) *cobra.Command {
 Existing files are never overwritten.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			lifetime, err := life.get()
-			if err != nil {
-				return err
-			}
 			if _, err := ca.Init(args[0], cluster, lifetime); err != nil {
 				return err
 			}
@@ -93,37 +62,36 @@ Existing files are never overwritten.`,
 		},
 	}
 	cmd.Flags().StringVar(&cluster, "cluster", "hearth", "cluster name; nodes reject certificates of other clusters")
-	life.bind(cmd, int(ca.DefaultCALifetime/day), "validity of the CA in days")
+	cmdutil.DurationVar(cmd.Flags(), &lifetime, "expires", ca.DefaultCALifetime, "lifetime of the CA")
 	return cmd
 }
 
 func newCAIssue(s cmdutil.Streams) *cobra.Command {
-	var dir, role, out string
+	var dir, out string
 	var req ca.Request
-	var life lifetimeFlags
 	cmd := &cobra.Command{
-		Use:   "issue",
+		Use:   "issue ROLE/NAME",
 		Short: "Issue a certificate for a master, worker or client",
 		Long: `Issue a certificate and write ca.pem, cert.pem and key.pem to the output
 directory. Masters and workers also get gossip.key. Existing files are never
 overwritten. Copy the directory to the target machine and pass it with
 --tls-dir.
 
-Add a --san for every host name and address that the node is reached at.`,
-		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			lifetime, err := life.get()
-			if err != nil {
-				return err
+ROLE is master, worker or client, and NAME is that of the node or the user. Add a
+--san for every host name and address that the node is reached at.`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 || !strings.Contains(args[0], "/") {
+				return errors.New("takes one ROLE/NAME, such as master/m1, worker/w1 or client/alice")
 			}
-			if role == "" || req.Name == "" {
-				return cmdutil.Usagef("--role and --name are required")
-			}
+			return nil
+		},
+		RunE: func(_ *cobra.Command, args []string) error {
 			a, err := ca.Open(dir)
 			if err != nil {
 				return err
 			}
-			req.Role, req.Lifetime = tlsconf.Role(role), lifetime
+			role, name, _ := strings.Cut(args[0], "/")
+			req.Role, req.Name = tlsconf.Role(role), name
 			if out == "" {
 				out = req.Name
 			}
@@ -136,34 +104,28 @@ Add a --san for every host name and address that the node is reached at.`,
 		},
 	}
 	bindCA(cmd, &dir)
-	cmd.Flags().StringVar(&role, "role", "", "master, worker or client")
-	cmd.Flags().StringVar(&req.Name, "name", "", "name of the node or user")
 	cmd.Flags().StringSliceVar(&req.SANs, "san", nil, "host name or IP address of the node (repeatable)")
-	cmd.Flags().StringVar(&out, "out", "", "output directory (default: the value of --name)")
-	life.bind(cmd, int(ca.DefaultLifetime/day), "validity of the certificate in days")
+	cmd.Flags().StringVar(&out, "out", "", "output directory (default: NAME)")
+	cmdutil.DurationVar(cmd.Flags(), &req.Lifetime, "expires", ca.DefaultLifetime, "lifetime of the certificate")
 	return cmd
 }
 
 func bindCA(cmd *cobra.Command, dir *string) {
-	cmd.Flags().StringVar(dir, "ca", "ca", "CA directory")
+	cmd.Flags().StringVar(dir, "ca-dir", "ca", "directory with the CA's key, created by hearth operator ca init")
 }
 
 func newCARenew(s cmdutil.Streams) *cobra.Command {
 	var dir string
 	var sans []string
-	var life lifetimeFlags
+	var lifetime time.Duration
 	cmd := &cobra.Command{
 		Use:   "renew DIR...",
 		Short: "Renew certificates",
-		Long: `Replace the key, certificate and CA bundle in directories created by "hearth ca
-issue". The role, name and hosts stay the same, and --san adds hosts. Daemons
-load the new files within seconds, or immediately on SIGHUP.`,
+		Long: `Replace the key, certificate and CA bundle in directories created by "hearth
+operator ca issue". The role, name and hosts stay the same, and --san adds hosts.
+Daemons load the new files within seconds, or immediately on SIGHUP.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			lifetime, err := life.get()
-			if err != nil {
-				return err
-			}
 			a, err := ca.Open(dir)
 			if err != nil {
 				return err
@@ -183,18 +145,19 @@ load the new files within seconds, or immediately on SIGHUP.`,
 	}
 	bindCA(cmd, &dir)
 	cmd.Flags().StringSliceVar(&sans, "san", nil, "host name or IP address to add to each certificate (repeatable)")
-	life.bind(cmd, 0, "validity in days (default: same as the current certificate)")
+	cmdutil.DurationVar(cmd.Flags(), &lifetime, "expires", 0,
+		"lifetime of the certificates (default: that of the current ones)")
 	return cmd
 }
 
 func newCARotate(s cmdutil.Streams) *cobra.Command {
-	var life lifetimeFlags
+	var lifetime time.Duration
 	cmd := &cobra.Command{
 		Use:   "rotate start|switch|finish DIR",
 		Short: "Rotate the CA",
 		Long: `Replace the CA in three steps, without downtime. After each step, renew every
-certificate with "hearth ca renew", distribute the files, and wait until all
-nodes have loaded them.
+certificate with "hearth operator ca renew", distribute the files, and wait until
+all nodes have loaded them.
 
   start    create a new CA; trust both, sign with the old one
   switch   trust both, sign with the new one
@@ -202,10 +165,6 @@ nodes have loaded them.
 		ValidArgs: []string{"start", "switch", "finish"},
 		Args:      cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
-			lifetime, err := life.get()
-			if err != nil {
-				return err
-			}
 			steps := map[string]func(*ca.Authority) error{
 				"start":  func(a *ca.Authority) error { return a.StartRotation(lifetime) },
 				"switch": (*ca.Authority).SwitchRotation,
@@ -222,11 +181,11 @@ nodes have loaded them.
 			if err := do(a); err != nil {
 				return err
 			}
-			return printLine(s, "%s: done; now renew every certificate (hearth ca renew --ca %s DIR...) "+
+			return printLine(s, "%s: done; now renew every certificate (hearth operator ca renew --ca-dir %s DIR...) "+
 				"and copy it to its machine", args[0], args[1])
 		},
 	}
-	life.bind(cmd, int(ca.DefaultCALifetime/day), "validity of the new CA in days")
+	cmdutil.DurationVar(cmd.Flags(), &lifetime, "expires", ca.DefaultCALifetime, "lifetime of the new CA")
 	return cmd
 }
 
@@ -241,9 +200,9 @@ Serial numbers are listed in issued.jsonl in the CA directory.
 
 Then copy revoked.pem from the CA directory to every machine, next to ca.pem.
 Within seconds, nodes reject the certificates and close connections that use
-them. "hearth ca issue" and "hearth ca renew" also copy the list. If the hosts
-were installed from bundles, run "hearth cluster renew" and install the new ones.`,
-		Example: "  hearth ca revoke --ca ca worker/w7\n" +
+them. The subcommands issue and renew also copy the list. If the hosts were
+installed from bundles, run "hearth cluster renew" and install the new ones.`,
+		Example: "  hearth operator ca revoke worker/w7\n" +
 			"  for m in m1 m2 m3; do scp ca/" + tlsconf.RevokedFile + " $m:/etc/hearth/tls/; done",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -274,9 +233,6 @@ func newCAShow(s cmdutil.Streams) *cobra.Command {
 		Short: "Show certificate details",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := o.Validate(); err != nil {
-				return err
-			}
 			v := CAView{Version: api.ViewVersion, Certificates: []ca.CertInfo{}}
 			for _, path := range args {
 				shown, err := ca.Show(path)
@@ -288,19 +244,20 @@ func newCAShow(s cmdutil.Streams) *cobra.Command {
 			return o.Print(s.Out, v, func(w io.Writer) error { return caTable(w, v.Certificates, time.Now()) })
 		},
 	}
-	o.Bind(cmd)
+	o.BindList(cmd)
 	return cmd
 }
 
 func caTable(w io.Writer, shown []ca.CertInfo, now time.Time) error {
-	t := cmdutil.NewTable(w, "FILE", "CLUSTER", "ROLE", "NAME", "HOSTS", "EXPIRES", "REMAINING", "SHA256")
+	t := cmdutil.NewTable(w, "FILE", "CLUSTER", "ROLE", "NAME", "HOSTS", "EXPIRES", "VALID UNTIL", "SHA256").
+		WideOnly("VALID UNTIL", "SHA256").Spare("CLUSTER", "HOSTS").Abbreviate("NAME").Shorten("HOSTS")
 	for _, c := range shown {
 		role := c.Role
 		if c.Authority {
 			role = "CA"
 		}
 		t.Row(c.File, c.Cluster, role, c.Name, strings.Join(c.Hosts, ","),
-			c.Until.UTC().Format(time.RFC3339), timeLeft(c, now), c.SHA256[:16])
+			timeLeft(c, now), c.Until.UTC().Format(time.RFC3339), c.SHA256[:16])
 	}
 	return t.Flush()
 }
@@ -313,13 +270,6 @@ func timeLeft(c ca.CertInfo, now time.Time) string {
 		return "expired"
 	case now.Before(c.From):
 		return "not valid yet"
-	case left >= 2*day:
-		return fmt.Sprintf("%d days", int(left/day))
 	}
-	return left.Round(time.Second).String()
-}
-
-func printLine(s cmdutil.Streams, format string, args ...any) error {
-	_, err := fmt.Fprintf(s.Out, format+"\n", args...)
-	return err
+	return "in " + cmdutil.Span(left)
 }

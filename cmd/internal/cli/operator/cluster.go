@@ -25,7 +25,7 @@ const (
 func NewCluster(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Install a secure cluster",
+		Short: "Install a secure cluster on your machines, and add or remove hosts",
 		Long: `Describe a cluster on your own machine, copy one bundle to each host, and install
 it there. The cluster has TLS, tokens, an account for each user's work, fair
 shares, Spark Connect, the UI proxy, the shuffle service, secrets and the log
@@ -107,8 +107,8 @@ func newClusterAdd(s cmdutil.Streams) *cobra.Command {
 		Use:   "add DIR HOST...",
 		Short: "Create bundles for more hosts",
 		Long: `Add hosts to the directory of "hearth cluster init". A host joins the cluster when
-you install its bundle. Every bundle lists the masters, so --master renews them
-all. Keep the number of masters odd.`,
+you install its bundle. Every bundle lists the masters, so --as-master renews
+them all. Keep the number of masters odd.`,
 		Example: "  hearth cluster add prod 10.0.0.4 10.0.0.5",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -123,7 +123,7 @@ all. Keep the number of masters odd.`,
 			return printBundles(s, c, hosts)
 		},
 	}
-	cmd.Flags().BoolVar(&master, "master", false, "run a master on these hosts, which may already run a worker")
+	cmd.Flags().BoolVar(&master, "as-master", false, "run a master on these hosts, which may already run a worker")
 	return cmd
 }
 

@@ -33,9 +33,9 @@ Give other operators a login of their own, with "hearth user add --role operator
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.logInAsOperator(cmd.Context(), s, args[0]) },
 	}
-	cmd.Flags().StringVar(&f.masters, "masters", "",
+	cmd.Flags().Var(&f.masters, "masters",
 		"gRPC addresses of the masters, separated by commas (default: those of DIR)")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", cmdutil.DefaultTimeout, "maximum time to wait")
+	cmdutil.DurationVar(cmd.Flags(), &f.timeout, "timeout", cmdutil.DefaultTimeout, "maximum time to wait")
 	return cmd
 }
 

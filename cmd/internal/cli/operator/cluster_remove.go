@@ -41,9 +41,6 @@ pass it.`,
 		Args:    cobra.ExactArgs(2),
 	}}
 	r.cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := out.Validate(); err != nil {
-			return err
-		}
 		r.terms, err = terms.Terms(cmd.Flags())
 		if err != nil {
 			return err
@@ -220,7 +217,7 @@ func (r *hostRemoval) drain(workers []model.WorkerID) error {
 		return err
 	}
 	names := strings.Join(req.Workers.IDs, ", ")
-	_, _ = fmt.Fprintf(r.progress, "draining %s; hearth workers shows the progress\n", names)
+	_, _ = fmt.Fprintf(r.progress, "draining %s; hearth worker list shows the progress\n", names)
 	ctx, cancel = r.flags.WaitContext(r.cmd)
 	defer cancel()
 	_, _, err := awaitWorkers(ctx, r.session, workers, func(w api.WorkerView) bool {
@@ -259,7 +256,7 @@ func (r *hostRemoval) nextSteps() string {
 	}
 	if n := len(r.dir.Masters); n%2 == 0 {
 		text += fmt.Sprintf("\n\n%d masters survive no more failures than %d. ", n, n-1) +
-			"Add one with hearth cluster add --master."
+			"Add one with hearth cluster add --as-master."
 	}
 	return text
 }

@@ -1,3 +1,3 @@
-// Package operator implements the cluster administration commands: status, draining, settings,
-// Raft and gossip membership, certificates, tokens and the audit log.
+// Package operator implements the commands that administer a cluster: status, workers, queues, settings, users and
+// their logins, secrets, webhooks, installation, and everything below `hearth operator` except simulate.
 package operator

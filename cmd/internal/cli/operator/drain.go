@@ -14,28 +14,21 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
 	"github.com/hearthd/hearth/model"
 )
 
 const drainPoll = 500 * time.Millisecond
 
-// DrainedView is the JSON output of drain and undrain.
+// DrainedView is the JSON output of `hearth worker drain` and `undrain`. With --self, drain prints an admin.Status.
 type DrainedView struct {
 	Version int              `json:"version"`
 	Workers []api.WorkerView `json:"workers"`
 }
 
-// NewDrain returns the `hearth drain` command.
-func NewDrain(s cmdutil.Streams) *cobra.Command {
-	var terms cmdutil.DrainFlags
-	var hosts []string
-	var wait, dead bool
-	cmd := &cobra.Command{
-		Use:   "drain [ID...]",
-		Short: "Take workers out of service",
-		Long: `Stop scheduling on workers and migrate their executors. A worker is DRAINING
+const drainHelp = `Stop scheduling on workers and migrate their executors. A worker is DRAINING
 until it is empty, then DRAINED. The drain survives restarts and lasts until
-"hearth undrain".
+"hearth worker undrain". WORKER is a name, an ID or a unique prefix of an ID.
 
   - Service executors run until their replacements are running.
   - Task executors are replaced, finish their current tasks and exit.
@@ -46,45 +39,108 @@ until it is empty, then DRAINED. The drain survives restarts and lasts until
   - Batch jobs and other drivers run to completion.
 
 Anything left at --deadline is killed, and executors that are still needed are
-replaced. Draining a worker again updates its options. ID may be a worker's name
-or any unique prefix.
+replaced. Draining a worker again updates its options.
+
+With --self, the worker on this machine asks the leader to drain it, so you need
+no token. Run the command as the worker's user or root; --config then names the
+worker's file. Sending SIGPWR to a worker does the same with the default deadline.
 
 If a worker's machine is off or destroyed, --dead replaces its work without
 waiting for a timeout. It is refused if the worker responds. If the machine is
-only cut off, work other than singletons then runs twice until it reconnects.`,
-		Example: "  hearth drain worker-20261130061500-1f2e --deadline 10m --reason \"new memory\" " +
-			"--wait --timeout 15m\n" +
-			"  hearth drain --host node7 --idle-only\n" +
-			"  hearth drain --dead node8",
+only cut off, work other than singletons then runs twice until it reconnects.`
+
+type drainFlags struct {
+	cluster          cmdutil.ClusterFlags
+	out              cmdutil.Output
+	terms            cmdutil.DrainFlags
+	hosts            []string
+	self, dead, wait bool
+}
+
+// NewDrain returns the `hearth worker drain` command.
+func NewDrain(s cmdutil.Streams) *cobra.Command {
+	var f drainFlags
+	cmd := &cobra.Command{
+		Use:   "drain [WORKER...]",
+		Short: "Take workers out of service, and move their jobs",
+		Long:  drainHelp,
+		Example: "  hearth worker drain node7 --deadline 10m --reason \"new memory\" --wait\n" +
+			"  sudo hearth worker drain --self --wait\n" +
+			"  hearth worker drain --dead node8",
+		Args: f.checkArgs,
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args) },
 	}
-	terms.Bind(cmd.Flags())
-	bindHosts(cmd.Flags(), &hosts)
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the workers are DRAINED, DEAD or LEFT, up to --timeout")
-	cmd.Flags().BoolVar(&dead, "dead", false, "declare the workers DEAD, because their machines are off or destroyed")
-	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		t, err := terms.Terms(cmd.Flags())
-		if err != nil {
-			return nil, nil, err
-		}
-		choice, err := selectWorkers(cmd, args, hosts)
-		if err != nil {
-			return nil, nil, err
-		}
-		r, err := c.DrainWorkers(ctx, api.DrainRequest{Workers: choice, Terms: t, Dead: dead})
-		if err != nil {
-			return nil, nil, err
-		}
-		return awaitWorkers(ctx, c, r.Workers, func(w api.WorkerView) bool {
-			if dead && w.Active {
-				return false
-			}
-			if w.Drain == nil {
-				return false
-			}
-			return !wait || drained(w)
-		})
+	fs := cmd.Flags()
+	bindHosts(fs, &f.hosts)
+	fs.BoolVar(&f.self, "self", false, "drain the worker on this machine, without a token")
+	daemon.BindDataDir(cmd, "with --self, the worker's data directory (default: the installed worker's)")
+	fs.BoolVar(&f.dead, "dead", false, "declare the workers DEAD, because their machines are off or destroyed")
+	f.terms.Bind(fs)
+	fs.BoolVar(&f.wait, "wait", false,
+		"wait until the workers are empty and their logs are archived, by default without a timeout")
+	f.cluster.Bind(cmd)
+	f.out.Bind(cmd)
+	cmdutil.GroupFlags(cmd, "Worker flags", "host", "self", "data-dir")
+	cmdutil.GroupFlags(cmd, "Drain flags", "deadline", "idle-only", "reason", "dead", "wait", "output")
+	return cmd
+}
+
+func (f *drainFlags) checkArgs(cmd *cobra.Command, args []string) error {
+	if f.self && len(args) > 0 {
+		return errors.New("--self takes no worker, because it drains the one on this machine")
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	if f.self {
+		for _, name := range []string{"host", "dead", "masters", "token-file", "tls-dir", "tls-ca-file"} {
+			if cmd.Flags().Changed(name) {
+				return fmt.Errorf("--self takes no --%s, because it talks only to the worker on this machine", name)
+			}
+		}
+		return nil
+	}
+	if cmd.Flags().Changed("data-dir") {
+		return errors.New("--data-dir needs --self")
+	}
+	if len(args)+len(f.hosts) == 0 {
+		return errors.New("name a worker from `hearth worker list`, or pass --host or --self")
+	}
+	return nil
+}
+
+func (f *drainFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) error {
+	terms, err := f.terms.Terms(cmd.Flags())
+	if err != nil {
+		return err
+	}
+	newContext := f.cluster.RequestContext
+	if f.wait {
+		newContext = f.cluster.WaitContext
+	}
+	waitCtx, cancel := newContext(cmd)
+	defer cancel()
+	if f.self {
+		return daemon.DrainSelf(waitCtx, cmd, s, f.out, terms, f.wait)
+	}
+	req := api.DrainRequest{Workers: api.WorkerChoice{IDs: args, Hosts: f.hosts}, Terms: terms, Dead: f.dead}
+	if err := req.Workers.Validate(); err != nil {
+		return err
+	}
+	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
+		r, err := c.DrainWorkers(ctx, req)
+		if err != nil {
+			return nil, nil, err
+		}
+		return awaitWorkers(waitCtx, c, r.Workers, f.done)
+	}
+	return f.cluster.Call(cmd, s, f.out, call)
+}
+
+// done reports whether the command has nothing left to wait for on w.
+func (f *drainFlags) done(w api.WorkerView) bool {
+	notYetDead := f.dead && w.Active
+	if notYetDead || w.Drain == nil {
+		return false
+	}
+	return !f.wait || drained(w)
 }
 
 // drained reports whether a drain is complete. It lists the states in which an empty worker may have
@@ -97,25 +153,31 @@ func drained(w api.WorkerView) bool {
 	return w.Executors == 0 && !slices.Contains(unfinished, w.State)
 }
 
-// NewUndrain returns the `hearth undrain` command.
+// NewUndrain returns the `hearth worker undrain` command.
 func NewUndrain(s cmdutil.Streams) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
-		Use:   "undrain [ID...]",
+		Use:   "undrain [WORKER...]",
 		Short: "Return drained workers to service",
 		Long: `Make workers schedulable again and cancel any drain in progress. Service
 executors still on the worker stay, and their replacements are stopped. Task
 executors stay if their application still needs them. Spark executors that are
-being decommissioned still exit and are replaced. ID may be a worker's name or
-any unique prefix.
+being decommissioned still exit and are replaced. WORKER is a name, an ID or a
+unique prefix of an ID.
 
 This also returns a worker that was set aside or avoided after failures.`,
-		Example: "  hearth undrain worker-20261130061500-1f2e\n  hearth undrain --host node7",
+		Example: "  hearth worker undrain node7",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args)+len(hosts) == 0 {
+				return errors.New("name a worker from `hearth worker list`, or pass --host")
+			}
+			return nil
+		},
 	}
 	bindHosts(cmd.Flags(), &hosts)
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		choice, err := selectWorkers(cmd, args, hosts)
-		if err != nil {
+		choice := api.WorkerChoice{IDs: args, Hosts: hosts}
+		if err := choice.Validate(); err != nil {
 			return nil, nil, err
 		}
 		r, err := c.UndrainWorkers(ctx, choice)
@@ -125,15 +187,6 @@ This also returns a worker that was set aside or avoided after failures.`,
 		return awaitWorkers(ctx, c, r.Workers, func(w api.WorkerView) bool { return w.Drain == nil })
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
-}
-
-// selectWorkers builds and validates the worker selection.
-func selectWorkers(cmd *cobra.Command, ids, hosts []string) (api.WorkerChoice, error) {
-	choice := api.WorkerChoice{IDs: ids, Hosts: hosts}
-	if len(ids)+len(hosts) == 0 {
-		return choice, cmdutil.CommandUsage(cmd, errors.New("specify worker IDs, names or --host"))
-	}
-	return choice, choice.Validate()
 }
 
 func bindHosts(fs *pflag.FlagSet, hosts *[]string) {
@@ -186,36 +239,18 @@ func awaitWorkers(
 }
 
 func drainTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "EXECUTORS", "DEADLINE", "DRAIN")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "EXECUTORS", "DEADLINE").OmitEmpty("DEADLINE").Shorten("NAME")
 	for _, x := range workers {
-		deadline, drain := "", ""
-		if x.Drain != nil {
-			drain = formatDrain(*x.Drain)
-			if x.Drain.DeadlineLeft >= 0 {
-				deadline = "in " + (time.Duration(x.Drain.DeadlineLeft) * time.Millisecond).Round(time.Second).String()
-			}
+		deadline := ""
+		if x.Drain != nil && x.Drain.DeadlineLeft >= 0 && !drained(x) {
+			left := time.Duration(x.Drain.DeadlineLeft) * time.Millisecond
+			deadline = "in " + cmdutil.Span(left.Round(time.Second))
 		}
-		t.Row(x.ID, x.State, workerName(x), x.Executors, deadline, drain)
+		t.Row(x.ID, x.State, workerName(x), x.Executors, deadline)
 	}
-	err := t.Flush()
-	for _, x := range workers {
-		isDrained := x.State == model.WorkerDrained && x.Drain != nil
-		hasOwnReason := isDrained && x.Reason != "" && x.Reason != x.Drain.Reason
-		if err == nil && hasOwnReason {
-			_, err = fmt.Fprintf(w, "%s: %s\n", x.ID, x.Reason)
-		}
+	if err := t.Flush(); err != nil {
+		return err
 	}
-	return err
-}
-
-// formatDrain describes who started a drain, when and why.
-func formatDrain(d api.DrainView) string {
-	words := "by " + cmdutil.OrDash(d.By) + " since " + d.Since
-	if d.IdleOnly {
-		words += ", idle only"
-	}
-	if d.Reason != "" {
-		words += ": " + d.Reason
-	}
-	return words
+	noteReasons(w, workers)
+	return nil
 }

@@ -61,7 +61,7 @@ func newGossipKeysGenerate(s cmdutil.Streams) *cobra.Command {
 }
 
 func newGossipKeysList(s cmdutil.Streams) *cobra.Command {
-	return cmdutil.ClientCommand(s, &cobra.Command{
+	return cmdutil.ListCommand(s, &cobra.Command{
 		Use: "list", Short: "List installed keys", Args: cobra.NoArgs,
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		v, err := c.GossipKeys(ctx)
@@ -143,9 +143,7 @@ func gossipKeysResult(got api.GossipKeysView, err error) (any, func(io.Writer) e
 				"add the primary key to its key file before restarting it")
 		}
 		for _, n := range notes {
-			if _, err := fmt.Fprintln(w, n); err != nil {
-				return err
-			}
+			cmdutil.Paragraph(w, "", n)
 		}
 		return nil
 	}, nil
@@ -158,7 +156,7 @@ type GossipView struct {
 }
 
 func newGossipMembers(s cmdutil.Streams) *cobra.Command {
-	return cmdutil.ClientCommand(s, &cobra.Command{
+	return cmdutil.ListCommand(s, &cobra.Command{
 		Use: "members", Short: "List gossip members as seen by one master", Args: cobra.NoArgs,
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		members, err := c.GossipMembers(ctx)
@@ -167,7 +165,7 @@ func newGossipMembers(s cmdutil.Streams) *cobra.Command {
 		}
 		v := GossipView{Version: api.ViewVersion, Members: members}
 		return v, func(w io.Writer) error {
-			t := cmdutil.NewTable(w, "MEMBER", "ROLE", "STATUS", "SERF", "GRPC")
+			t := cmdutil.NewTable(w, "MEMBER", "ROLE", "STATUS", "SERF", "GRPC").WideOnly("GRPC").Shorten("SERF")
 			for _, m := range v.Members {
 				t.Row(m.ID, m.Role, m.Status, m.SerfAddr, m.GRPCAddr)
 			}

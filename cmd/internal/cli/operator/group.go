@@ -37,11 +37,11 @@ type GrantView struct {
 func NewGroup(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group",
-		Short: "Manage groups of users and their access to work",
-		Long: `A group can read or kill the work of a user or in a queue, and can submit to the
+		Short: "Manage groups of users, and let them see or kill others' jobs",
+		Long: `A group can read or kill the jobs of a user or in a queue, and can submit to the
 queues that list it. Only operators change groups. Changes apply immediately.`,
 		Example: "  hearth group add oncall ann bob\n  hearth group grant oncall read --user airflow\n" +
-			"  hearth queues set prod --groups oncall",
+			"  hearth queue set prod --groups oncall",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -79,8 +79,8 @@ func newGroupMembers(s cmdutil.Streams, name, short string, member bool) *cobra.
 func newGroupGrant(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "grant GROUP read|kill|none",
-		Short: "Open the work of a user or in a queue to a group",
-		Long: `Set a group's access to past, current and future work.
+		Short: "Let a group read or kill the jobs of a user or in a queue",
+		Long: `Set a group's access to past, current and future jobs.
 
   read   logs, reasons, command lines and the Spark UI
   kill   also kill whole jobs; the member needs the role submitter
@@ -89,31 +89,29 @@ func newGroupGrant(s cmdutil.Streams) *cobra.Command {
 No grant includes secrets, environments, uploads or a Spark Connect session.
 Only the owner and operators may rerun a job, kill single executors, or run or
 change a schedule.`,
-		Example: "  hearth group grant oncall kill --queue prod\n  hearth group grant analysts read --user airflow,dbt",
-		Args:    groupArgs(cobra.ExactArgs(2)),
+		Example: "  hearth group grant oncall kill --queue prod\n  hearth group grant analysts read --user airflow",
+		Args:    groupArgs(takes(2, "a group, and read, kill or none")),
 	}
-	users := cmd.Flags().StringSlice("user", nil, "owners of the work")
-	queues := cmd.Flags().StringSlice("queue", nil, "queues of the work")
+	user := cmdutil.BindUser(cmd, "grant access to the jobs of this user")
+	queue := cmd.Flags().String("queue", "", "grant access to the jobs in this queue")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		values := map[string]string{}
-		for kind, names := range map[string][]string{model.GroupUser: *users, model.GroupQueue: *queues} {
-			for _, name := range names {
-				values[model.GroupSetting(args[0], kind, name)] = args[1]
-			}
+		if (*user == "") == (*queue == "") {
+			return nil, nil, cmdutil.Usagef("select the jobs with either --user or --queue")
 		}
-		if len(values) == 0 {
-			return nil, nil, cmdutil.Usagef("select the work with --user or --queue")
+		kind, name := model.GroupUser, user.String()
+		if *queue != "" {
+			kind, name = model.GroupQueue, *queue
 		}
-		if err := c.SetSettings(ctx, values); err != nil {
+		if err := c.SetSettings(ctx, map[string]string{model.GroupSetting(args[0], kind, name): args[1]}); err != nil {
 			return nil, nil, err
 		}
-		return cmdutil.Done("set the access of group %s to %s", args[0], args[1])
+		return cmdutil.Done("set the access of group %s to %s, for the jobs of %s %s", args[0], args[1], kind, name)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newGroupList(s cmdutil.Streams) *cobra.Command {
-	return cmdutil.ClientCommand(s, &cobra.Command{
+	return cmdutil.ListCommand(s, &cobra.Command{
 		Use: "list", Short: "List groups with their members and grants", Args: cobra.NoArgs,
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		settings, err := c.Settings(ctx)
@@ -131,12 +129,14 @@ func newGroupList(s cmdutil.Streams) *cobra.Command {
 			}
 			v.Groups = append(v.Groups, view)
 		}
-		return v, func(w io.Writer) error { return groupsTable(w, v.Groups) }, nil
+		const hint = "no groups; an operator creates one with `hearth group add GROUP USER...`"
+		return v, orEmpty(s, len(v.Groups), hint, func(w io.Writer) error { return groupsTable(w, v.Groups) }), nil
 	})
 }
 
 func groupsTable(w io.Writer, groups []GroupView) error {
-	t := cmdutil.NewTable(w, "GROUP", "READ", "READ AND KILL", "MEMBERS")
+	t := cmdutil.NewTable(w, "GROUP", "READ", "READ AND KILL", "MEMBERS").
+		Shorten("READ", "READ AND KILL", "MEMBERS")
 	for _, g := range groups {
 		work := map[model.Access][]string{}
 		for _, grant := range g.Grants {
@@ -150,7 +150,7 @@ func groupsTable(w io.Writer, groups []GroupView) error {
 
 func newGroupDelete(s cmdutil.Streams) *cobra.Command {
 	return cmdutil.ClientCommand(s, &cobra.Command{
-		Use: "delete GROUP", Short: "Delete a group that no queue lists", Args: groupArgs(cobra.ExactArgs(1)),
+		Use: "delete GROUP", Short: "Delete a group that no queue lists", Args: groupArgs(takes(1, "one group")),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		change := map[string]string{model.GroupSetting(args[0], model.OptionExists): "false"}
 		if err := c.SetSettings(ctx, change); err != nil {

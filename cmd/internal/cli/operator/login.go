@@ -28,9 +28,22 @@ import (
 )
 
 type loginFlags struct {
-	masters, caFile, tokenFile string
-	timeout                    time.Duration
-	show                       bool
+	masters           addresses
+	caFile, tokenFile string
+	timeout           time.Duration
+	show              bool
+}
+
+// addresses is the --masters of other commands, without its default.
+type addresses []string
+
+func (*addresses) Type() string { return "addresses" }
+
+func (a *addresses) String() string { return strings.Join(*a, ",") }
+
+func (a *addresses) Set(text string) error {
+	*a = append(*a, text)
+	return nil
 }
 
 // NewLogin returns the `hearth login` command.
@@ -43,22 +56,22 @@ func NewLogin(s cmdutil.Streams) *cobra.Command {
 CA and token in ~/.config/hearth/login (or below XDG_CONFIG_HOME). Other commands
 then need no flags. The masters must use TLS and --tokens required.
 
-Without FILE, pass --masters and --ca-file, or omit them to replace only the token.
-The token then comes from --token-file, standard input or a prompt.
+Without FILE, pass --masters and --tls-ca-file, or omit them to replace only the
+token. The token then comes from --token-file, standard input or a prompt.
 
 Commands ignore the login if they name other masters or have TLS settings of
 their own, and inside a cluster-mode driver.`,
 		Example: "  hearth login ann.login\n" +
 			"  hearth login --show\n" +
-			"  hearth login --masters 10.0.0.1,10.0.0.2,10.0.0.3 --ca-file ca.pem",
+			"  hearth login --masters 10.0.0.1,10.0.0.2,10.0.0.3 --tls-ca-file ca.pem",
 		Args: f.checkArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd.Context(), s, args) },
 	}
 	cmd.Flags().BoolVar(&f.show, "show", false, "verify and show the stored login instead of changing it")
-	cmd.Flags().StringVar(&f.masters, "masters", "", "gRPC addresses of the masters, separated by commas")
-	cmd.Flags().StringVar(&f.caFile, "ca-file", "", "cluster CA certificates (PEM)")
+	cmd.Flags().Var(&f.masters, "masters", "gRPC addresses of the masters, separated by commas")
+	cmd.Flags().StringVar(&f.caFile, "tls-ca-file", "", "the cluster CA's certificates (PEM)")
 	cmd.Flags().StringVar(&f.tokenFile, "token-file", "", "access token file (mode 0600)")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", cmdutil.DefaultTimeout, "maximum time to wait")
+	cmdutil.DurationVar(cmd.Flags(), &f.timeout, "timeout", cmdutil.DefaultTimeout, "maximum time to wait")
 	return cmd
 }
 
@@ -73,9 +86,9 @@ func (f *loginFlags) checkArgs(cmd *cobra.Command, args []string) error {
 	changesLogin := credentials || len(args) > 0
 	switch {
 	case f.show && changesLogin:
-		return errors.New("--show takes no login file, --ca-file or --token-file")
+		return errors.New("--show takes no login file, --tls-ca-file or --token-file")
 	case credentials && len(args) > 0:
-		return errors.New("a login file has the CA and the token: omit --ca-file and --token-file")
+		return errors.New("a login file has the CA and the token: omit --tls-ca-file and --token-file")
 	}
 	return cobra.MaximumNArgs(1)(cmd, args)
 }
@@ -176,7 +189,7 @@ func (f *loginFlags) fromFlags(s cmdutil.Streams, dir string) (l candidate, err 
 	}
 	if before, _ := config.ReadToken(old.TokenFile); before == l.token {
 		l.profile = loginfile.ReadProfile(dir)
-	} else if f.masters == "" { // the same cluster, but perhaps another user
+	} else if len(f.masters) == 0 { // the same cluster, but perhaps another user
 		l.profile = loginfile.ReadProfile(dir)
 		l.profile.User, l.profile.Role = "", model.RoleNone
 	}
@@ -218,10 +231,11 @@ func (f *loginFlags) logIn(ctx context.Context, s cmdutil.Streams, dir string, l
 
 // cluster returns the masters and the CA of the flags, or else those of old.
 func (f *loginFlags) cluster(old config.ClientConfig) (config.ClientConfig, error) {
-	masters, caFile := cmp.Or(f.masters, strings.Join(old.Masters, ",")), cmp.Or(f.caFile, old.TLS.CAFile)
+	masters := cmp.Or(f.masters.String(), strings.Join(old.Masters, ","))
+	caFile := cmp.Or(f.caFile, old.TLS.CAFile)
 	if masters == "" || caFile == "" {
 		return old, cmdutil.Usagef("login: ask an operator for a login file; " +
-			"without one, --masters and --ca-file are required")
+			"without one, --masters and --tls-ca-file are required")
 	}
 	flags := pflag.NewFlagSet("login", pflag.ContinueOnError)
 	config.BindClientFlags(flags)

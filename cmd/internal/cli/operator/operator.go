@@ -21,8 +21,13 @@ type RaftView struct {
 // NewOperator returns the `hearth operator` command.
 func NewOperator(s cmdutil.Streams) *cobra.Command {
 	help := func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	cmd := &cobra.Command{Use: "operator", Short: "Manage Raft, gossip and backups", Args: cobra.NoArgs, RunE: help}
-	raft := &cobra.Command{Use: "raft", Short: "Manage Raft peers", Args: cobra.NoArgs, RunE: help}
+	cmd := &cobra.Command{
+		Use:   "operator",
+		Short: "Manage backups, tokens, certificates, the audit log, upgrades and Raft",
+		Args:  cobra.NoArgs,
+		RunE:  help,
+	}
+	raft := &cobra.Command{Use: "raft", Short: "List, remove or fail over masters", Args: cobra.NoArgs, RunE: help}
 	gossip := &cobra.Command{
 		Use:   "gossip",
 		Short: "Inspect gossip members and manage encryption keys",
@@ -38,13 +43,14 @@ func NewOperator(s cmdutil.Streams) *cobra.Command {
 		RunE:  help,
 	}
 	snapshot.AddCommand(newSnapshotSave(s), newSnapshotInspect(s), newSnapshotRestore(s))
-	cmd.AddCommand(raft, gossip, snapshot, newRecover(s), newSecretKeys(s), newUpgrade(s))
+	cmd.AddCommand(raft, gossip, snapshot, newRecover(s), newSecretKeys(s), newUpgrade(s),
+		newCA(s), newTokenCommand(s), newAudit(s))
 	return cmd
 }
 
 func newRaftList(s cmdutil.Streams) *cobra.Command {
-	return cmdutil.ClientCommand(s, &cobra.Command{
-		Use: "list", Short: "List Raft peers", Args: cobra.NoArgs,
+	return cmdutil.ListCommand(s, &cobra.Command{
+		Use: "list", Short: "List the masters", Args: cobra.NoArgs,
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		masters, err := c.RaftServers(ctx)
 		if err != nil {

@@ -44,9 +44,6 @@ return with their old data. A copy of the previous state is kept in DIR.`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	out.Bind(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		if err := out.Validate(); err != nil {
-			return err
-		}
 		if dataDir == "" {
 			return cmdutil.Usagef("operator recover: --data-dir is required: " +
 				"pass the surviving master's data directory")
@@ -88,7 +85,7 @@ func describeRecovery(r recovery.Report) string {
 	return fmt.Sprintf(`%sonly voter    %s, in epoch %d
 removed       %s
 
-Writes after index %d are lost, even if they were acknowledged. Applications and
+Writes after index %d are lost, even if they were acknowledged. Jobs and
 executors that this master does not know are killed. Writes that it had received
 take effect, even if they were not acknowledged.
 

@@ -29,7 +29,7 @@ type SecretsView struct {
 func NewSecret(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret",
-		Short: "Manage the passwords and keys of your jobs",
+		Short: "Store passwords and keys for your jobs",
 		Long: `The masters store your secrets encrypted, and no command prints one. Give a
 secret to a job with --secret, in one of three forms:
 
@@ -54,8 +54,9 @@ single line of text loses its final newline; anything else is stored unchanged.
 Running processes keep the old value.`,
 		Example: "  hearth secret set shop-db\n  hearth secret set gcs-key <service-account.json",
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return cmdutil.Usagef("takes one name; type the value at the prompt, or write it to standard input")
+			if len(args) != 1 || strings.Contains(args[0], "=") { // the error for a bad name would print the value
+				return cmdutil.Usagef("takes one name; type the value at the prompt, or write it to standard input, " +
+					"because other users can see a command line")
 			}
 			return model.ValidSecretName(args[0])
 		},
@@ -105,56 +106,47 @@ func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
 
 func newSecretList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   "List your secrets, or as an operator those of all users",
-		Args:    cobra.NoArgs,
+		Use:   "list",
+		Short: "List your secrets, or as an operator those of all users",
+		Args:  cobra.NoArgs,
 	}
 	user := cmdutil.BindUser(cmd, "only secrets of this user")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		list, err := c.Secrets(ctx)
 		list = slices.DeleteFunc(list, func(x api.SecretView) bool { return user.Excludes(x.User) })
-		return SecretsView{Version: api.ViewVersion, Secrets: list}, func(w io.Writer) error {
-			t := cmdutil.NewTable(w, "NAME", "USER", "UPDATED", "KEY")
-			for _, secret := range list {
-				t.Row(secret.Name, secret.User, secret.UpdatedAt, secret.KeyID)
-			}
-			return t.Flush()
-		}, err
+		const hint = "no secrets; store one with `hearth secret set NAME`"
+		table := func(w io.Writer) error { return secretsTable(w, list) }
+		return SecretsView{Version: api.ViewVersion, Secrets: list}, orEmpty(s, len(list), hint, table), err
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ListCommand(s, cmd, call)
+}
+
+func secretsTable(w io.Writer, secrets []api.SecretView) error {
+	t := cmdutil.NewTable(w, "NAME", "USER", "UPDATED", "ENCRYPTION KEY ID").
+		WideOnly("ENCRYPTION KEY ID").Spare("UPDATED")
+	for _, secret := range secrets {
+		t.Row(secret.Name, secret.User, cmdutil.Time(secret.UpdatedAt), secret.KeyID)
+	}
+	return t.Flush()
 }
 
 func newSecretDelete(s cmdutil.Streams) *cobra.Command {
-	var req api.DeleteSecretsRequest
 	cmd := &cobra.Command{
-		Use:     "delete [NAME]",
+		Use:     "delete NAME",
 		Short:   "Delete a secret",
 		Long:    "Delete a secret. Running processes keep its value, and new ones fail to start.",
-		Example: "  hearth secret delete shop-db\n  hearth secret delete --user ann --all",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 1 || req.All == (len(args) == 1) {
-				return cmdutil.Usagef("takes either one name or --all")
-			}
-			if req.User == "" && cmd.Flags().Changed("user") {
-				return cmdutil.Usagef("--user: must not be empty")
-			}
-			req.Name = strings.Join(args, "")
-			return nil
-		},
+		Example: "  hearth secret delete shop-db",
+		Args:    takes(1, "one name"),
 	}
-	cmd.Flags().StringVar(&req.User, "user", "", "owner of the secret; only an operator may name another user")
-	cmd.Flags().BoolVar(&req.All, "all", false, "delete all of the user's secrets")
-	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	user := cmdutil.BindUser(cmd, "owner of the secret; only an operator may name another user")
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		req := api.DeleteSecretsRequest{User: user.String(), Name: args[0]}
 		before, listErr := c.Secrets(ctx) // a leaked secret must be deleted even if this fails
 		if err := c.DeleteSecrets(ctx, req); err != nil {
 			return nil, nil, err
 		}
 		if err := cmp.Or(listErr, warnOfDependents(ctx, c, safetext.NewWriter(s.Err), before)); err != nil {
 			_, _ = fmt.Fprintf(s.Err, "hearth: warning: cannot check which schedules and jobs will fail: %v\n", err)
-		}
-		if req.All {
-			return cmdutil.Done("deleted all of the user's secrets")
 		}
 		return cmdutil.Done("deleted secret %s", req.Name)
 	}
@@ -200,7 +192,7 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 		ref := api.ScheduleRef{User: schedule.User, Name: schedule.Name}
 		warn(ref.User, api.SubmissionRequest{Schedule: ref}, "schedule "+ref.Name, "skips its runs")
 	}
-	jobs, err := c.Jobs(ctx, api.JobsRequest{Merge: true})
+	jobs, err := c.Jobs(ctx, api.JobsRequest{Brief: true})
 	for _, job := range jobs.Jobs {
 		if cmdutil.IsLongRunning(job) {
 			who := fmt.Sprintf("job %s (%s)", job.Name, job.ID)

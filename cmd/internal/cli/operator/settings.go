@@ -49,6 +49,19 @@ type UserLimitView struct {
 	MaxMemoryMiB int64  `json:"max_memory_mib"`
 }
 
+// SettingView is the output of `hearth settings get NAME -o json`.
+type SettingView struct {
+	Version int    `json:"version"`
+	Name    string `json:"name"`
+	Value   string `json:"value"`
+}
+
+// settingRow is a row of the table or the CSV of `hearth settings get`.
+type settingRow struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
 // SettingsSetView is the output of `hearth settings set -o json`.
 type SettingsSetView struct {
 	Version int               `json:"version"`
@@ -88,29 +101,79 @@ func settingsOf(v model.Settings) SettingsView {
 	return out
 }
 
-func settingsTable(v model.Settings) func(io.Writer) error {
-	return func(w io.Writer) error {
-		t := cmdutil.NewTable(w, "SETTING", "VALUE")
-		for _, name := range model.SettingNames() {
-			t.Row(name, v.Get(name))
-		}
-		for _, u := range v.Users {
-			if u.MaxCores != model.Inherit {
-				t.Row(model.UserSetting(u.Name, model.OptionMaxCores), strconv.Itoa(u.MaxCores))
-			}
-			if u.MaxMemoryMiB != model.Inherit {
-				t.Row(model.UserSetting(u.Name, model.OptionMaxMemory), model.FormatMemory(u.MaxMemoryMiB))
-			}
-		}
-		for _, name := range slices.Sorted(maps.Keys(v.SparkDefaults)) {
-			t.Row(name, v.SparkDefaults[name])
-		}
-		return t.Flush()
+// listSettings returns the cluster's settings, the users' own limits and the Spark defaults.
+func listSettings(v model.Settings) (list []settingRow) {
+	add := func(name, value string) { list = append(list, settingRow{name, value}) }
+	for _, name := range model.SettingNames() {
+		add(name, v.Get(name))
 	}
+	for _, u := range v.Users {
+		if u.MaxCores != model.Inherit {
+			add(model.UserSetting(u.Name, model.OptionMaxCores), strconv.Itoa(u.MaxCores))
+		}
+		if u.MaxMemoryMiB != model.Inherit {
+			add(model.UserSetting(u.Name, model.OptionMaxMemory), model.FormatMemory(u.MaxMemoryMiB))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.SparkDefaults)) {
+		add(name, v.SparkDefaults[name])
+	}
+	return list
+}
+
+func settingsTable(w io.Writer, list []settingRow) error {
+	t := cmdutil.NewTable(w, "SETTING", "VALUE").Shorten("VALUE")
+	for _, setting := range list {
+		t.Row(setting.Name, setting.Value)
+	}
+	return t.Flush()
+}
+
+func newSettingsGet(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "get [NAME]",
+		Short: "Show all cluster settings, or the value of one",
+		Long: `Show all cluster settings, or the value of one. "hearth settings set --help"
+explains them.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		v, err := c.Settings(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		list := listSettings(v)
+		if len(args) > 0 {
+			list = slices.DeleteFunc(list, func(row settingRow) bool { return row.Name != args[0] })
+		}
+		switch {
+		case len(list) == 0:
+			return nil, nil, fmt.Errorf("%w: setting %q; `hearth settings get` lists them all",
+				model.ErrNotFound, args[0])
+		case cmd.Flag("output").Value.String() == cmdutil.FormatCSV: // the JSON is no list
+			return struct{ Rows []settingRow }{list}, nil, nil
+		case len(args) == 0:
+			return settingsOf(v), func(w io.Writer) error { return settingsTable(w, list) }, nil
+		}
+		return SettingView{api.ViewVersion, list[0].Name, list[0].Value}, func(w io.Writer) error {
+			_, err := fmt.Fprintln(w, list[0].Value)
+			return err
+		}, nil
+	}
+	return cmdutil.ListCommand(s, cmd, call)
+}
+
+// parseAssignments accepts NAME=VALUE pairs, and a single NAME VALUE. The value of the latter must not contain "=",
+// because it could then be a pair that follows a forgotten value.
+func parseAssignments(args []string) (map[string]string, error) {
+	if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") {
+		return map[string]string{args[0]: args[1]}, nil
+	}
+	return cmdutil.ParseSettings(args)
 }
 
 const settingsHelp = `Change cluster settings atomically. For limits, 0 means unlimited. To
-configure queues, use "hearth queues set".
+configure queues, use "hearth queue set".
 
   policy                   fifo (submission order) or fair (share by queue and
                            by user, and preempt)
@@ -136,7 +199,7 @@ configure queues, use "hearth queues set".
                            executors (true) or start them (false)
   kill_grace               time between SIGTERM and SIGKILL for jobs that
                            set none, up to 10m
-  history_retention        how long the history keeps a record, such as 720h
+  history_retention        how long the history keeps a record, such as 30d
   history_max_records      limit on the records in the history
   history_server_url       address of Spark's History Server, to which finished
                            Spark applications link; empty for none
@@ -147,19 +210,10 @@ configure queues, use "hearth queues set".
 func NewSettings(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "settings",
-		Short: "Show or change cluster settings",
+		Short: "Show or change users' limits, the scheduling policy and Spark defaults",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	get := cmdutil.ClientCommand(s, &cobra.Command{
-		Use: "get", Short: "Show cluster settings", Args: cobra.NoArgs,
-	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		v, err := c.Settings(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		return settingsOf(v), settingsTable(v), nil
-	})
 	set := cmdutil.ClientCommand(s, &cobra.Command{
 		Use:   "set NAME=VALUE...",
 		Short: "Change cluster settings",
@@ -169,7 +223,7 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 			"  hearth settings set spark.executor.memory=4g spark.sql.session.timeZone=UTC",
 		Args: cobra.MinimumNArgs(1),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		values, err := cmdutil.ParseSettings(args)
+		values, err := parseAssignments(args)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -182,6 +236,6 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 			return err
 		}, nil
 	})
-	cmd.AddCommand(get, set)
+	cmd.AddCommand(newSettingsGet(s), set)
 	return cmd
 }

@@ -70,9 +70,6 @@ func newSnapshotInspect(s cmdutil.Streams) *cobra.Command {
 		Example: "  hearth operator snapshot inspect backup.snap",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := out.Validate(); err != nil {
-				return err
-			}
 			_, v, err := readSnapshot(args[0])
 			if err != nil {
 				return err

@@ -20,17 +20,17 @@ import (
 )
 
 const (
-	defaultTokenLife = 30 * 24 * time.Hour
+	defaultTokenLife = 30 * model.Day
 	expiresUsage     = "token lifetime, measured by the cluster clock; 0 never expires"
 )
 
-// TokensView is the output of `hearth token list -o json`.
+// TokensView is the output of `hearth operator token list -o json`.
 type TokensView struct {
 	Version int             `json:"version"`
 	Tokens  []api.TokenView `json:"tokens"`
 }
 
-// TokenCreatedView is the output of `hearth token create -o json`. Token is empty with --out.
+// TokenCreatedView is the output of `hearth operator token create -o json`. Token is empty with --out.
 type TokenCreatedView struct {
 	Version int           `json:"version"`
 	ID      model.TokenID `json:"id"`
@@ -40,15 +40,14 @@ type TokenCreatedView struct {
 	Token   string        `json:"token"`
 }
 
-// NewToken returns the `hearth token` command.
-func NewToken(s cmdutil.Streams) *cobra.Command {
+func newTokenCommand(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Manage access tokens",
-		Long: `A token identifies a principal and grants one role:
+		Short: "Manage access tokens for programs and scripts",
+		Long: `A token identifies a user and grants one role:
 
   viewer      read cluster state, but not other users' command lines and logs
-  submitter   also submit applications and kill their own
+  submitter   also submit jobs and kill their own
   operator    full access
 
 Store a token with "hearth login", or pass it with --token-file, with
@@ -72,13 +71,18 @@ func newTokenCreate(s cmdutil.Streams) *cobra.Command {
 		Short: "Create a token",
 		Long: `Create a token. The secret is generated locally and shown only once; the cluster
 stores its hash.`,
-		Example: "  hearth token create --role submitter --name ann --out ann.token\n" +
-			"  hearth token create --role viewer --name prometheus --expires 0 --out /etc/prometheus/hearth.token",
-		Args: cobra.NoArgs,
+		Example: "  hearth operator token create --role submitter --user ann --out ann.token\n" +
+			"  hearth operator token create --role viewer --user prometheus --expires 0 --out prometheus.token",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return errors.New("takes only flags: name the token's owner with --user")
+			}
+			return nil
+		},
 	}
 	cmd.Flags().StringVar(&role, "role", "", "viewer, submitter or operator")
-	cmd.Flags().StringVar(&name, "name", "", "principal name, used in the audit log and as the owner of submissions")
-	cmd.Flags().DurationVar(&life, "expires", defaultTokenLife, expiresUsage)
+	cmd.Flags().StringVar(&name, "user", "", "user name, which owns the token's jobs and appears in the audit log")
+	cmdutil.DurationVar(cmd.Flags(), &life, "expires", defaultTokenLife, expiresUsage)
 	cmd.Flags().StringVar(&out, "out", "", "write the secret to this new file (mode 0600) instead of stdout")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		req, secret, err := newToken(name, role, life)
@@ -104,7 +108,7 @@ func newToken(name, role string, life time.Duration) (req api.CreateTokenRequest
 		return req, "", cmdutil.Usagef("--role: %w", err)
 	}
 	if err := model.ValidTokenName(name); err != nil {
-		return req, "", cmdutil.Usagef("--name: %w", err)
+		return req, "", cmdutil.Usagef("--user: %w", err)
 	}
 	if life != 0 && life.Milliseconds() == 0 {
 		return req, "", cmdutil.Usagef("--expires %s: must be 0 (never) or at least 1s", life)
@@ -171,15 +175,17 @@ func newTokenList(s cmdutil.Streams) *cobra.Command {
 		}
 		list = slices.DeleteFunc(list, func(x api.TokenView) bool { return user.Excludes(x.Name) })
 		v := TokensView{Version: api.ViewVersion, Tokens: list}
-		return v, func(w io.Writer) error { return tokenTable(w, v.Tokens) }, nil
+		const hint = "no tokens; create one with `hearth operator token create`, or with `hearth user add`"
+		return v, orEmpty(s, len(list), hint, func(w io.Writer) error { return tokenTable(w, list) }), nil
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ListCommand(s, cmd, call)
 }
 
 func tokenTable(w io.Writer, list []api.TokenView) error {
-	t := cmdutil.NewTable(w, "TOKEN", "NAME", "ROLE", "EXPIRES", "CREATED", "BY")
+	t := cmdutil.NewTable(w, "TOKEN", "USER", "ROLE", "EXPIRES", "CREATED", "BY").
+		Spare("BY", "CREATED").Abbreviate("USER")
 	for _, tok := range list {
-		t.Row(tok.ID, tok.Name, tok.Role, expiry(tok), tok.CreatedAt, tok.CreatedBy)
+		t.Row(tok.ID, tok.Name, tok.Role, expiry(tok), cmdutil.Time(tok.CreatedAt), tok.CreatedBy)
 	}
 	return t.Flush()
 }
@@ -191,12 +197,11 @@ func expiry(tok api.TokenView) string {
 	case tok.ExpiresAt == "":
 		return "never"
 	}
-	const day = 24 * time.Hour
-	left := (time.Duration(tok.ExpiresIn) * time.Millisecond).Round(time.Minute)
-	text := "in " + left.String()
-	if left >= 2*day {
-		text = fmt.Sprintf("in %d days", left/day)
+	left := time.Duration(tok.ExpiresIn) * time.Millisecond
+	if left > time.Hour { // so that a new token shows the lifetime that it was given
+		left = left.Round(time.Minute)
 	}
+	text := "in " + cmdutil.Span(left)
 	from, _ := time.Parse(time.RFC3339, tok.CreatedAt)
 	until, _ := time.Parse(time.RFC3339, tok.ExpiresAt)
 	if model.ExpiresSoon(tok.ExpiresIn, until.Sub(from).Milliseconds()) {
@@ -209,15 +214,15 @@ func newTokenRevoke(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke TOKEN...",
 		Short: "Revoke tokens",
-		Long: `Revoke tokens by ID or unique prefix, as shown by "hearth token list". Never
-pass the secret.
+		Long: `Revoke tokens by ID or unique prefix, as shown by "hearth operator token list".
+Never pass the secret.
 
 This also ends the token's Spark secret, and fails the client-mode Spark
 applications that use it. They keep running if the token only expires.
 
 If the user has no valid token left, their saved Spark Connect properties are
 removed. To keep them, create the new token first.`,
-		Example: "  hearth token revoke token-0123456789ab",
+		Example: "  hearth operator token revoke token-0123456789ab",
 		Args:    cobra.MinimumNArgs(1),
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
@@ -253,7 +258,8 @@ func resolveToken(list []api.TokenView, arg string) (model.TokenID, error) {
 	}
 	switch {
 	case strings.HasPrefix(arg, "hearth_"):
-		return "", cmdutil.Usagef("do not pass a token secret on the command line; use the ID from hearth token list")
+		return "", cmdutil.Usagef("do not pass a token secret on the command line; " +
+			"use the ID from hearth operator token list")
 	case len(found) == 0:
 		return "", fmt.Errorf("%w: token %q", model.ErrNotFound, arg)
 	case len(found) > 1:

@@ -52,7 +52,7 @@ func NewUser(s cmdutil.Streams) *cobra.Command {
 }
 
 func oneUser(cmd *cobra.Command, args []string) error {
-	if err := cobra.ExactArgs(1)(cmd, args); err != nil {
+	if err := takes(1, "one user name, as in `"+cmd.CommandPath()+" ann`")(cmd, args); err != nil {
 		return err
 	}
 	return model.ValidTokenName(args[0])
@@ -163,7 +163,7 @@ type issueFlags struct {
 func (f *issueFlags) bind(cmd *cobra.Command, defaultRole string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.role, "role", "", "viewer, submitter or operator (default: "+defaultRole+")")
-	flags.DurationVar(&f.life, "expires", defaultTokenLife, expiresUsage)
+	cmdutil.DurationVar(flags, &f.life, "expires", defaultTokenLife, expiresUsage)
 	flags.StringVar(&f.out, "out", "", "new file to write (default: NAME.login)")
 	flags.StringVar(&f.connect, "connect", "",
 		"`HOST:PORT` of Spark Connect (default: as in your login, or port "+usualConnectPort+" of a master)")
@@ -200,7 +200,8 @@ func (f *issueFlags) issue(
 	}
 	if err == nil {
 		if err = c.CreateToken(ctx, req); errors.Is(err, model.ErrOutcomeUnknown) {
-			return nil, nil, fmt.Errorf("%w; %s works if hearth token list shows %s", err, path, req.Hash.ID())
+			return nil, nil, fmt.Errorf("%w; %s works if hearth operator token list shows %s",
+				err, path, req.Hash.ID())
 		}
 	}
 	if err != nil {
@@ -222,7 +223,7 @@ func (f *issueFlags) print(w io.Writer, v TokenCreatedView, u *userState) error 
 	_, _ = fmt.Fprintf(w, "wrote %s for %s (%s)\n", v.File, v.Name, strings.Join(facts, "; "))
 	for _, t := range u.tokens {
 		if t.Active {
-			_, _ = fmt.Fprintf(w, "An earlier %s token is still valid. To end it: hearth token revoke %s\n",
+			_, _ = fmt.Fprintf(w, "An earlier %s token is still valid. To end it: hearth operator token revoke %s\n",
 				t.Role, t.ID)
 		}
 	}
@@ -236,7 +237,8 @@ func (f *issueFlags) describeCluster(
 	s cmdutil.Streams, c *cmdutil.Session, cluster api.ClusterView,
 ) (file loginfile.File, err error) {
 	if cluster.Access != api.AccessTLSToken {
-		return file, fmt.Errorf("%w: a login needs masters with TLS and --tokens required (now: %s)",
+		return file, fmt.Errorf("%w: a login needs masters with TLS and --tokens required (now: %s); "+
+			"`hearth cluster init` sets up such a cluster",
 			model.ErrRejected, cluster.Access.Text())
 	}
 	host, port, _ := net.SplitHostPort(f.connect)
@@ -281,10 +283,9 @@ func isSystemAccount(name string) bool {
 
 func newUserList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   "List users with their roles, groups and expiry",
-		Args:    cobra.NoArgs,
+		Use:   "list",
+		Short: "List users with their roles, groups and expiry",
+		Args:  cobra.NoArgs,
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		tokens, err := c.Tokens(ctx)
@@ -292,27 +293,21 @@ func newUserList(s cmdutil.Streams) *cobra.Command {
 			return nil, nil, err
 		}
 		settings, err := c.Settings(ctx)
-		// Each user's first token is the one that expires last.
-		slices.SortStableFunc(tokens, func(a, b api.TokenView) int {
-			latestFirst := cmp.Compare(cmp.Or(b.ExpiresAt, "never"), cmp.Or(a.ExpiresAt, "never"))
-			return cmp.Or(cmp.Compare(a.Name, b.Name), latestFirst)
-		})
 		v := UsersView{Version: api.ViewVersion}
-		for i, t := range tokens {
-			if i == 0 || t.Name != tokens[i-1].Name {
-				v.Users = append(v.Users, UserView{Name: t.Name, Groups: groupsOf(settings, t.Name)})
-			}
-			u := &v.Users[len(v.Users)-1]
-			u.Tokens = append(u.Tokens, t)
+		for _, own := range api.TokensByUser(tokens) {
+			v.Users = append(v.Users, UserView{Name: own[0].Name, Groups: groupsOf(settings, own[0].Name), Tokens: own})
 		}
-		return v, func(w io.Writer) error {
-			t := cmdutil.NewTable(w, "USER", "ROLE", "GROUPS", "TOKENS", "EXPIRES")
-			for _, u := range v.Users {
-				t.Row(u.Name, strings.Join(rolesOf(u.Tokens), ","), strings.Join(u.Groups, ","),
-					len(u.Tokens), expiry(u.Tokens[0]))
-			}
-			return t.Flush()
-		}, err
+		const hint = "no users; add one with `hearth user add NAME`"
+		return v, orEmpty(s, len(v.Users), hint, func(w io.Writer) error { return usersTable(w, v.Users) }), err
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ListCommand(s, cmd, call)
+}
+
+func usersTable(w io.Writer, users []UserView) error {
+	t := cmdutil.NewTable(w, "USER", "ROLE", "GROUPS", "TOKENS", "EXPIRES").Spare("TOKENS").Shorten("GROUPS")
+	for _, u := range users {
+		t.Row(u.Name, strings.Join(rolesOf(u.Tokens), ","), strings.Join(u.Groups, ","),
+			len(u.Tokens), expiry(u.Tokens[0]))
+	}
+	return t.Flush()
 }

@@ -49,10 +49,10 @@ func newUserRemove(s cmdutil.Streams) *cobra.Command {
 	var f removeFlags
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Revoke a user's access, kill their work and delete their secrets",
+		Short: "Revoke a user's access, kill their jobs and delete their secrets",
 		Long: `Show what a user has, and remove it after a confirmation: tokens with their
-browser sessions and Spark secrets, all applications and drivers, schedules, secrets,
-saved Spark Connect properties, and their entries in groups, queues and limits.
+browser sessions and Spark secrets, all jobs, schedules, secrets, saved Spark
+Connect properties, and their entries in groups, queues and limits.
 
 Their processes get no kill grace. Workers delete their Python environments, their
 /tmp and an allocated home. The history, logs and a Unix account's home are kept.
@@ -236,9 +236,11 @@ func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left l
 			left.workers = append(left.workers, w)
 		}
 	}
-	stopping, err := c.Jobs(ctx, api.JobsRequest{User: name, DriverState: driverstate.Killing})
-	for _, d := range stopping.Jobs {
-		left.drivers = append(left.drivers, string(d.ID))
+	active, err := c.Jobs(ctx, api.JobsRequest{User: name, Brief: true})
+	for _, job := range active.Jobs {
+		if d := job.ClusterDriver; d != nil && d.State == driverstate.Killing {
+			left.drivers = append(left.drivers, string(job.ID))
+		}
 	}
 	return left, err
 }
@@ -287,7 +289,7 @@ func (u *userState) notes() []string {
 	notes := []string{"Their history, their logs, and the home of a Unix account are kept."}
 	if !u.tokensRequired() {
 		notes = append(notes, "They can still connect, because the masters lack --tokens required. "+
-			"If they have a certificate, run hearth ca revoke client/"+u.name+".")
+			"If they have a certificate, run hearth operator ca revoke client/"+u.name+".")
 	}
 	for _, t := range u.otherTokens {
 		if t.Active && t.CreatedBy == u.name {

@@ -78,7 +78,7 @@ func readWork(ctx context.Context, c *cmdutil.Session, u *userState) (err error)
 
 // readAnyWork reads one active job, if there is any.
 func readAnyWork(ctx context.Context, c *cmdutil.Session, u *userState) error {
-	jobs, err := c.Jobs(ctx, api.JobsRequest{Merge: true, User: u.name, Page: api.Page{PageSize: 1}})
+	jobs, err := c.Jobs(ctx, api.JobsRequest{User: u.name, Page: api.Page{PageSize: 1}})
 	for _, job := range jobs.Jobs {
 		u.work = append(u.work, cmdutil.Work{ID: string(job.ID), Name: job.Name})
 	}
@@ -132,10 +132,10 @@ func checkUnused(ctx context.Context, c *cmdutil.Session, name string) error {
 	return err
 }
 
-// hasRunWork reports whether the cluster remembers terminated work under the name.
+// hasRunWork reports whether the cluster remembers any job under the name.
 func (u *userState) hasRunWork(ctx context.Context, c *cmdutil.Session) (bool, error) {
-	history, err := c.History(ctx, api.HistoryRequest{User: u.name, Page: api.Page{PageSize: 1}})
-	if err != nil || len(history.Records) > 0 {
+	jobs, err := c.Jobs(ctx, api.JobsRequest{All: true, User: u.name, Page: api.Page{PageSize: 1}})
+	if err != nil || len(jobs.Jobs) > 0 {
 		return err == nil, err
 	}
 	usage, err := c.Usage(ctx, api.UsageRequest{ByUser: true, User: u.name}) // outlives the history

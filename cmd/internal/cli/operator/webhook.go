@@ -16,7 +16,7 @@ import (
 func NewWebhook(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "webhook",
-		Short: "Manage the webhooks that jobs notify of failures",
+		Short: "Notify Slack or another URL when jobs fail",
 		Long: `A webhook is a named URL, such as that of a Slack or Mattermost channel. An
 operator sets it, and users name it with --notify. The leader posts a message when
 such a job fails, keeps crashing, is down, skips a run or recovers. No command
@@ -46,7 +46,8 @@ that are pending go to the new URL.`,
 		Example: "  hearth webhook set oncall\n  hearth webhook set data <slack-url.txt",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cmdutil.Usagef("takes one name; type the URL at the prompt, or write it to standard input")
+				return cmdutil.Usagef("takes one name; type the URL at the prompt, or write it to standard input, " +
+					"because other users can see a command line")
 			}
 			return model.ValidWebhookName(args[0])
 		},
@@ -86,23 +87,27 @@ func findWebhook(ctx context.Context, c *cmdutil.Session, name string) (api.Webh
 
 func newWebhookList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   "List the webhooks and their pending events",
-		Long:    "List the webhooks. Only an operator sees their hosts, and why delivery fails.",
-		Args:    cobra.NoArgs,
+		Use:   "list",
+		Short: "List the webhooks and their pending events",
+		Long:  "List the webhooks. Only an operator sees their hosts, and why delivery fails.",
+		Args:  cobra.NoArgs,
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		list, err := c.Webhooks(ctx)
-		return list, func(w io.Writer) error {
-			t := cmdutil.NewTable(w, "NAME", "HOST", "UPDATED", "ENCRYPTED", "PENDING", "ERROR")
-			for _, hook := range list.Webhooks {
-				t.Row(hook.Name, hook.Host, hook.UpdatedAt, hook.Encrypted, hook.Pending, hook.LastError)
-			}
-			return t.Flush()
-		}, err
+		const hint = "no webhooks; an operator creates one with `hearth webhook set NAME`"
+		table := func(w io.Writer) error { return webhooksTable(w, list.Webhooks) }
+		return list, orEmpty(s, len(list.Webhooks), hint, table), err
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return cmdutil.ListCommand(s, cmd, call)
+}
+
+func webhooksTable(w io.Writer, hooks []api.WebhookView) error {
+	t := cmdutil.NewTable(w, "NAME", "HOST", "UPDATED", "ENCRYPTED", "PENDING", "ERROR").
+		OmitEmpty("HOST", "ERROR").Spare("UPDATED", "ENCRYPTED", "HOST").Shorten("HOST", "ERROR")
+	for _, hook := range hooks {
+		t.Row(hook.Name, hook.Host, cmdutil.Time(hook.UpdatedAt), yesNo(hook.Encrypted), hook.Pending, hook.LastError)
+	}
+	return t.Flush()
 }
 
 func newWebhookTest(s cmdutil.Streams) *cobra.Command {

@@ -18,55 +18,95 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// WorkersView is the output of `hearth workers -o json`.
+// maxNamed is how many workers the notes below a table name, without -o wide.
+const maxNamed = 10
+
+// WorkersView is the output of `hearth worker list -o json`.
 type WorkersView struct {
 	Version   int              `json:"version"`
 	Staleness api.Staleness    `json:"staleness"`
 	Workers   []api.WorkerView `json:"workers"`
 }
 
-// NewWorkers returns the `hearth workers` command.
-func NewWorkers(s cmdutil.Streams) *cobra.Command {
-	var wide bool
-	cmd := &cobra.Command{
-		Use:   "workers",
-		Short: "List workers with what is allocated and what is used",
-		Long: `List workers. A value that is not measured is shown as "-".
+// NewWorkerList returns the `hearth worker list` command.
+func NewWorkerList(s cmdutil.Streams) *cobra.Command {
+	return cmdutil.ListCommand(s, &cobra.Command{
+		Use:   "list",
+		Short: "List the cluster's workers, with what is allocated and what is used",
+		Long: `List the cluster's workers. A value that is not measured is shown as "-".
 
-  CORES, MEMORY   allocated to executors and drivers / offered to the cluster
-  USED            what those processes really consume
-  SCRATCH         what they hold in work directories and Spark's local directories
-  HOST            how full the machine's CPU, memory and scratch volumes are
-  NOTE            the reason for the state, and the labels that an operator has set
+  CORES, MEMORY        allocated to executors and drivers / offered to the cluster
+  CPU USED, MEM USED   the cores and the memory that those processes really consume
 
-Below the table, workers are named by what they lack, such as Spark or memory
-limits. -o json has all labels, also those that Hearth sets.`,
-		Example: "  hearth workers --wide",
+Notes below the table say why a worker is out of service, and what workers lack,
+such as Spark or memory limits. -o wide adds labels, addresses, versions and:
+
+  SCRATCH              what the processes hold in their work and local directories
+  HOST CPU/MEM/DISK    how full the machine is, counting all of its processes`,
+		Example: "  hearth worker list\n  hearth worker list -o wide",
 		Args:    cobra.NoArgs,
-	}
-	cmd.Flags().BoolVar(&wide, "wide", false, "add a table of addresses, machine sizes, resources and versions")
-	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Workers(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
 		v := WorkersView{Version: api.ViewVersion, Staleness: r.Staleness, Workers: r.Workers}
-		return v, func(w io.Writer) error {
-			defer noteLacks(w, v.Workers)
-			if err := workersTable(w, v.Workers); err != nil || !wide {
-				return err
-			}
-			_, _ = fmt.Fprintln(w)
-			return workerDetailsTable(w, v.Workers)
-		}, nil
+		const hint = "no workers; start one with `hearth worker`"
+		return v, orEmpty(s, len(v.Workers), hint, func(w io.Writer) error { return printWorkers(w, v.Workers) }), nil
+	})
+}
+
+func printWorkers(w io.Writer, workers []api.WorkerView) error {
+	if err := workersTable(w, workers); err != nil {
+		return err
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	if !cmdutil.IsWide(w) { // the wide table has them as a column
+		noteReasons(w, workers)
+	}
+	noteLacks(w, workers)
+	return nil
+}
+
+// noteReasons prints the notes of the first few workers. It omits those that have left, which nobody needs to fix.
+func noteReasons(w io.Writer, workers []api.WorkerView) {
+	count := 0
+	for _, x := range workers {
+		note := workerNote(w, x)
+		if note == "" || x.State == model.WorkerLeft {
+			continue
+		}
+		count++
+		if count == 1 {
+			_, _ = fmt.Fprintln(w)
+		}
+		if count <= maxNamed {
+			cmdutil.Paragraph(w, "- ", safetext.Line(workerName(x)+": "+note))
+		}
+	}
+	if count > maxNamed {
+		_, _ = fmt.Fprintf(w, "- and %d more (-o wide)\n", count-maxNamed)
+	}
+}
+
+// workerNote says why a worker is in its state, who drained it, and what it cannot measure.
+func workerNote(w io.Writer, x api.WorkerView) string {
+	notes := []string{x.Reason, attention.CannotMeasure(&x)}
+	if d := x.Drain; d != nil {
+		drain := "drain requested by " + cmdutil.OrDash(d.By) + " " + timeText(w, d.Since)
+		if d.IdleOnly {
+			drain += ", idle only"
+		}
+		if d.Reason != "" && d.Reason != x.Reason {
+			drain += ": " + d.Reason
+		}
+		notes = append(notes, drain)
+	}
+	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }
 
 // noteLacks names the workers that lack something, and says what gives it to them.
 func noteLacks(w io.Writer, workers []api.WorkerView) {
-	const maxNames = 10
 	names := map[attention.Lack][]string{}
 	for i := range workers {
 		// What has the same fix shares a note.
@@ -88,10 +128,11 @@ func noteLacks(w io.Writer, workers []api.WorkerView) {
 	byWhat := func(a, b attention.Lack) int { return cmp.Compare(a.What, b.What) }
 	for _, lack := range slices.SortedFunc(maps.Keys(names), byWhat) {
 		list := names[lack]
-		if len(list) > maxNames {
-			list = append(list[:maxNames], fmt.Sprintf("and %d more", len(list)-maxNames))
+		if len(list) > maxNamed {
+			list = append(list[:maxNamed], fmt.Sprintf("and %d more", len(list)-maxNamed))
 		}
-		_, _ = fmt.Fprintf(w, "no %s: %s\n  %s\n", lack.What, strings.Join(list, ", "), lack.Fix)
+		cmdutil.Paragraph(w, "", "no "+lack.What+": "+strings.Join(list, ", "))
+		cmdutil.Paragraph(w, "  ", lack.Fix)
 	}
 }
 
@@ -99,43 +140,38 @@ func noteLacks(w io.Writer, workers []api.WorkerView) {
 func workerName(x api.WorkerView) string { return cmp.Or(x.Name, x.Hostname) }
 
 func workersTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "CORES", "USED", "MEMORY", "USED", "SCRATCH",
-		"HOST CPU/MEM/DISK", "NOTE")
+	always := []string{"WORKER", "STATE", "NAME", "CORES", "MEMORY", "CPU USED", "MEM USED"}
+	wide := []string{
+		"SCRATCH", "HOST CPU/MEM/DISK", "EXECUTORS", "RESOURCES", "LABELS", "SPARK", "MACHINE", "GRPC", "VERSION",
+		"NOTE",
+	}
+	t := cmdutil.NewTable(w, slices.Concat(always, wide)...).WideOnly(wide...).Shorten("NAME")
 	for _, x := range workers {
-		host := ""
+		host, machine := "", ""
 		if load := attention.HostLoad(&x); load != [3]string{} {
 			host = cmdutil.OrDash(load[0]) + "/" + cmdutil.OrDash(load[1]) + "/" + cmdutil.OrDash(load[2])
 		}
-		notes := []string{x.Reason, attention.CannotMeasure(&x), strings.Join(attention.OwnLabels(&x), ",")}
-		notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+		if x.MemoryTotalMiB > 0 {
+			machine = amountText(api.AmountView{Cores: x.CoresTotal, MemoryMiB: x.MemoryTotalMiB})
+		}
 		t.Row(x.ID, x.State, workerName(x),
-			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores), cmdutil.UsedCores(x.Used.Cores),
-			cmdutil.Size(x.MemoryAllocatedMiB)+"/"+cmdutil.Size(x.MemoryMiB), cmdutil.UsedSize(x.Used.MemoryMiB),
-			cmdutil.UsedSize(x.Used.DiskMiB), host, strings.Join(notes, "; "))
+			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores),
+			cmdutil.Size(x.MemoryAllocatedMiB)+"/"+cmdutil.Size(x.MemoryMiB),
+			cmdutil.UsedCores(x.Used.Cores), cmdutil.UsedSize(x.Used.MemoryMiB), cmdutil.UsedSize(x.Used.DiskMiB),
+			host, x.Executors, formatResources(x), strings.Join(attention.OwnLabels(&x), ","), sparkReleases(x),
+			machine, x.GRPCAddr, x.Version, workerNote(w, x))
 	}
 	return t.Flush()
 }
 
-// workerDetailsTable prints what `hearth workers --wide` adds.
-func workerDetailsTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "GRPC", "MACHINE", "EXECUTORS", "RESOURCES", "SPARK", "VERSION", "DRAIN")
-	for _, x := range workers {
-		var releases []string
-		for _, label := range slices.Sorted(maps.Keys(x.Labels)) {
-			if release, ok := model.SparkRelease(label); ok {
-				releases = append(releases, release)
-			}
+func sparkReleases(x api.WorkerView) string {
+	var releases []string
+	for _, label := range slices.Sorted(maps.Keys(x.Labels)) {
+		if release, ok := model.SparkRelease(label); ok {
+			releases = append(releases, release)
 		}
-		machine, drain := "", ""
-		if x.MemoryTotalMiB > 0 {
-			machine = fmt.Sprintf("%d cores, %s", x.CoresTotal, cmdutil.Size(x.MemoryTotalMiB))
-		}
-		if x.Drain != nil {
-			drain = formatDrain(*x.Drain)
-		}
-		t.Row(x.ID, x.GRPCAddr, machine, x.Executors, formatResources(x), strings.Join(releases, ","), x.Version, drain)
 	}
-	return t.Flush()
+	return strings.Join(releases, ",")
 }
 
 // formatResources formats custom resources as NAME=allocated/offered.
