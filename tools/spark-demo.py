@@ -72,7 +72,8 @@ def follow(lines, log, masters):
 def run(home, work):
     say("starting 3 masters and 2 workers")
     cluster = json.loads(hearth(
-        "demo", "--keep", "--no-job", "--dir", work / "cluster", "--workers", "2", "--spark-home", home, "-o", "json"))
+        "demo", "--keep", "--no-job", "--dir", work / "cluster", "--worker-count", "2", "--spark-home", home,
+        "-o", "json"))
     os.environ.update(cluster["env"])
     url = "spark://" + ",".join(m["spark"] for m in cluster["masters"])
     files = sorted(f for package in ("sql", "ml") for f in (home / package).glob("[a-z]*.py"))
@@ -88,8 +89,7 @@ def run(home, work):
             raise Failure(f"spark-submit exited with code {driver.returncode}")
     finally:
         driver.terminate()
-    hearth("wait", app)
-    say(f"{app} is FINISHED; no task was lost")
+    say(f"{app} has succeeded; no task was lost")
 
     want = collections.Counter(word for f in files for word in re.findall("[A-Za-z]+", f.read_text("utf-8")))
     if json.loads((work / "counts.json").read_text()) != want:

@@ -95,6 +95,7 @@ func HearthRules() Rules {
 			{"cmd/internal/cli", "cmd/internal/cli/daemon", "the root assembles the command tree"},
 			{"cmd/internal/cli", "cmd/internal/cli/dev", "the root assembles the command tree"},
 			{"cmd/internal/cli", "cmd/internal/cli/operator", "the root assembles the command tree"},
+			{"cmd/internal/cli/operator", "cmd/internal/cli/daemon", "drain --self controls the local worker"},
 		}...),
 		Bans:       bans(),
 		Exclusives: exclusives(),

@@ -31,7 +31,7 @@ const (
 )
 
 // createUsers gives each of $1 users a token. $0 is hearth.
-const createUsers = `for i in $(seq 0 $(($1 - 1))); do "$0" token create --role submitter --name user$i --out user$i.token; done`
+const createUsers = `for i in $(seq 0 $(($1 - 1))); do "$0" operator token create --role submitter --user user$i --out user$i.token; done`
 
 // BurstConfig configures Burst.
 type BurstConfig struct {

@@ -80,7 +80,7 @@ func (b *burst) getPage(ctx context.Context, pages *http.Client, addr string) {
 	if b.cfg.Secure {
 		scheme = "https"
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+addr+"/apps", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+addr+"/jobs", nil)
 	if err != nil {
 		return
 	}

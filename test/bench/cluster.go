@@ -181,10 +181,11 @@ func (c *cluster) startWorker(ctx context.Context, cores int) error {
 
 func (c *cluster) daemon(name, role string, args []string) (*localcluster.Process, error) {
 	argv := slices.Concat(c.wrapper, []string{c.exe, role, "--data-dir", filepath.Join(c.dir, name)}, args)
+	cmd := command(c.env, argv)
 	if c.packaged {
-		argv = append(argv, c.packagedArgs(name, role)...)
+		cmd.Args, cmd.Env = append(cmd.Args, c.packagedArgs(name, role)...), append(cmd.Env, packagedKeys)
 	}
-	p, err := localcluster.Start(c.dir, name, command(c.env, argv))
+	p, err := localcluster.Start(c.dir, name, cmd)
 	if err != nil {
 		return nil, err
 	}

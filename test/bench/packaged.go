@@ -12,14 +12,17 @@ import (
 )
 
 // issueCertificates creates a directory NAME-tls for each daemon and for the user. $0 is hearth.
-const issueCertificates = `"$0" ca init ca
+const issueCertificates = `"$0" operator ca init ca
 for name in master-1 master-2 master-3 worker-1 client-1; do
-	"$0" ca issue --role "${name%-*}" --name $name --san 127.0.0.1 --out $name-tls
+	"$0" operator ca issue "${name%-*}"/$name --san 127.0.0.1 --out $name-tls
 done`
 
 // createToken gives the user a token. The name has no Unix account, which is the slower case: each
 // process then needs a mount namespace.
-const createToken = `"$0" token create --role submitter --name bench-user --out client-1-tls/token`
+const createToken = `"$0" operator token create --role submitter --user bench-user --out client-1-tls/token`
+
+// packagedKeys sets what has no flag. Masters ignore it.
+const packagedKeys = "HEARTH_CONFIG_WORKER_SANDBOX=true"
 
 // prepareSecurity creates the certificates of a packaged cluster.
 func (c *cluster) prepareSecurity(ctx context.Context) error {
@@ -29,13 +32,13 @@ func (c *cluster) prepareSecurity(ctx context.Context) error {
 	return c.script(ctx, issueCertificates)
 }
 
-// packagedArgs returns the flags that set a daemon up as the files in deploy do.
+// packagedArgs returns the flags that, with packagedKeys, set a daemon up as the files in deploy do.
 func (c *cluster) packagedArgs(name, role string) []string {
 	args := []string{"--tls-dir", filepath.Join(c.dir, name+"-tls")}
 	if role == "master" {
 		return append(args, "--tokens", "required")
 	}
-	return append(args, "--sandbox", "--run-as", "nobody", "--work-dir", filepath.Join(c.dir, name+"-work"))
+	return append(args, "--run-as", "nobody", "--work-dir", filepath.Join(c.dir, name+"-work"))
 }
 
 // clientEnv returns the environment of hearth commands. On a packaged cluster they use the named

@@ -39,7 +39,7 @@ type windowSeries struct {
 	values []float64
 }
 
-// Replay runs ten windows of a job log through `hearth simulate`, and compares the waits with those of
+// Replay runs ten windows of a job log through `hearth operator simulate`, and compares the waits with those of
 // EASY backfilling. It runs in virtual time, so the results do not depend on the machine.
 func Replay(ctx context.Context, conf ReplayConfig) (*Report, error) {
 	jobs, err := readSWF(conf.Trace)
@@ -152,7 +152,7 @@ func (c ReplayConfig) measure(ctx context.Context, exe string, all []traceJob) (
 	}, nil
 }
 
-// replayOutput is part of the output of `hearth simulate -o json`.
+// replayOutput is part of the output of `hearth operator simulate -o json`.
 type replayOutput struct {
 	WorkLost float64         `json:"work_lost"`
 	Omitted  json.RawMessage `json:"omitted"`
@@ -169,7 +169,7 @@ func (c ReplayConfig) simulate(exe string, jobs []traceJob) (out replayOutput, e
 	for i, j := range jobs {
 		fmt.Fprintf(&swf, "%d %d -1 %d %d -1 -1 -1 -1 -1 1 %d -1 -1 -1 -1 -1 -1\n", i+1, j.submit, j.run, j.cores, j.user)
 	}
-	argv := []string{exe, "simulate", "-", "-o", "json", "--workers", fmt.Sprintf("%dx%d", replayWorkers, replayWorkerCores)}
+	argv := []string{exe, "operator", "simulate", "-", "-o", "json", "--workers", fmt.Sprintf("%dx%d", replayWorkers, replayWorkerCores)}
 	if c.Policy != "" {
 		argv = append(argv, "--set", "policy="+c.Policy)
 	}

@@ -152,7 +152,7 @@ func (s *scaleRun) fill(ctx context.Context) error {
 		}
 		s.apps = append(s.apps, apps...)
 		if err := poll(ctx, logPoll, func() (bool, error) {
-			last, err := s.client.Job(ctx, api.JobRequest{ID: string(s.apps[len(s.apps)-1])})
+			last, err := s.client.Job(ctx, api.JobRequest{ID: string(s.apps[len(s.apps)-1]), RecordOnly: true})
 			return last.Running == batch[len(batch)-1].Executors, err
 		}); err != nil {
 			return err
@@ -237,7 +237,7 @@ func (s *scaleRun) runJob(ctx context.Context) error {
 	}
 	if s.fleet == nil {
 		return poll(ctx, pollInterval, func() (bool, error) {
-			app, err := s.client.Job(ctx, api.JobRequest{ID: string(res.Job), Strong: true})
+			app, err := s.client.Job(ctx, api.JobRequest{ID: string(res.Job), Strong: true, RecordOnly: true})
 			return slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.PID != 0 }), err
 		})
 	}
@@ -332,7 +332,7 @@ func (s *scaleRun) countLosses(ctx context.Context) error {
 		}
 	}
 	for _, id := range s.apps {
-		app, err := s.client.Job(ctx, api.JobRequest{ID: string(id)})
+		app, err := s.client.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
 		if err != nil {
 			return err
 		}

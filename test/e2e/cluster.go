@@ -56,7 +56,7 @@ func (s Size) withDefaults() Size {
 func (s Size) args() []string {
 	s = s.withDefaults()
 	return append([]string{
-		"--masters", strconv.Itoa(s.Masters), "--workers", strconv.Itoa(s.Workers),
+		"--master-count", strconv.Itoa(s.Masters), "--worker-count", strconv.Itoa(s.Workers),
 		"--worker-cores", strconv.Itoa(s.Cores), "--worker-memory", s.Memory,
 	}, s.sparkArgs()...)
 }
@@ -76,7 +76,7 @@ type Node struct {
 	Name   string
 	Proc   Proc
 	paused bool
-	Flags  []string      // extra flags for restarts
+	Flags  []string      // extra flags and Keys for restarts
 	exited chan struct{} // closed once reaped; nil unless the test started the process
 	Of     *Cluster
 }
@@ -93,7 +93,7 @@ type Cluster struct {
 	Client     *client.Client
 	Markers    map[string]bool // environment entries that identify the cluster's processes
 	NoQuorum   bool            // skip the final checks, which need a quorum
-	WorkerArgs []string        // extra flags for restarted workers
+	WorkerArgs []string        // extra flags and Keys for restarted workers
 	stopped    bool
 	hosts      map[string]*host // by node name; see NewClusterOnDisks
 }
@@ -182,8 +182,8 @@ func (c *Cluster) Restart(t testing.TB, old *Node) *Node {
 	return n
 }
 
-// RestartWith stops a daemon and starts it on the same ports with extra flags, which also apply to
-// later restarts.
+// RestartWith stops a daemon and starts it on the same ports with extra flags and Keys, which also apply
+// to later restarts.
 func (c *Cluster) RestartWith(t testing.TB, old *Node, flags ...string) *Node {
 	t.Helper()
 	old.Proc.Signal(t, syscall.SIGTERM)
@@ -244,11 +244,12 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 		}
 	} else {
 		args = append(args, "--masters", c.MasterList, "--join", strings.Join(join, ","), "--cores", s[5], "--memory", s[7])
-		args = slices.Concat(args, c.size.sparkArgs(), []string{"--spark-class-sharing=false", "--shared-account"}, c.WorkerArgs) // as in the demo
+		args = slices.Concat(args, c.size.sparkArgs(), []string{Key("spark.class_sharing", "false"), "--shared-account"}, c.WorkerArgs) // as in the demo
 	}
 	argv := slices.Concat(c.hosts[old.Name].wrapper(), []string{c.Binary}, args, c.TLSArgs(old), old.Flags)
+	argv, keys := SplitKeys(argv)
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = CleanEnv("DEMO_OF_HEARTH=" + c.Dir)
+	cmd.Env = CleanEnv(append(keys, "DEMO_OF_HEARTH="+c.Dir)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
@@ -265,6 +266,22 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 		}
 	}
 	return n
+}
+
+// Key sets a configuration key that has no flag. Put the result among the flags of a daemon that a Cluster or a
+// NetnsHost starts, which moves it into the daemon's environment. A later Key overrides an earlier one.
+func Key(name, value string) string { return config.EnvName(name) + "=" + value }
+
+// SplitKeys separates the results of Key, and the variables of test-only keys, from the rest of a command line.
+func SplitKeys(args []string) (rest, env []string) {
+	for _, arg := range args {
+		if strings.HasPrefix(arg, config.EnvPrefix) || strings.HasPrefix(arg, "HEARTH_TEST_") {
+			env = append(env, arg)
+		} else {
+			rest = append(rest, arg)
+		}
+	}
+	return rest, env
 }
 
 // DataDir returns a daemon's data directory.

@@ -12,7 +12,7 @@ import (
 )
 
 // HoldDriverSession sends driver heartbeats for an application that a test has registered without a driver. The
-// leader would otherwise fail it after scheduler.driver_timeout. Call release before closing cl.
+// leader would otherwise fail it after the driver timeout. Call release before closing cl.
 func HoldDriverSession(t testing.TB, cl *client.Client, app api.SubmitJobResponse) (release func()) {
 	t.Helper()
 	session, err := cl.OpenDriver(client.DriverConfig{App: app.Job, Token: app.Token, Handler: idleDriver{}})

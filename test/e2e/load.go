@@ -227,7 +227,7 @@ func (l *Load) pick(rnd *rand.Rand) (LoadApp, bool) {
 // strongRead performs a linearizable read and stores the result in op.
 func strongRead(ctx context.Context, cl *client.Client, op *history.Operation, outcome func(error) history.Outcome) {
 	op.Kind = history.Read
-	v, err := cl.Job(ctx, api.JobRequest{ID: op.App, Strong: true})
+	v, err := cl.Job(ctx, api.JobRequest{ID: op.App, Strong: true, RecordOnly: true})
 	op.Outcome = outcome(err)
 	op.GotTarget, op.GotEnded = v.Target, v.Terminal
 }

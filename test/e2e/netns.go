@@ -146,10 +146,11 @@ func (m *NetnsHost) Launch(t testing.TB, env []string, args ...string) {
 		t.Fatal(err)
 	}
 	defer log.Close()
+	args, keys := SplitKeys(args)
 	// nsenter execs the command, so this process is the daemon. "ip netns exec" would hide the cgroups.
 	argv := slices.Concat(m.Wrapper, []string{"nsenter", "--net=/run/netns/" + m.Space, Binary}, args)
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = CleanEnv(env...), log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = CleanEnv(slices.Concat(env, keys)...), log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("start a %s in %s: %v", args[0], m.Space, err)
 	}

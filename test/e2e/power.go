@@ -50,9 +50,9 @@ func NewClusterOnDisks(t *testing.T, s Size) *Cluster {
 		disks[i].MoveTo(t, c.DataDir(n))
 		c.hosts[n.Name] = &host{disk: disks[i]}
 	}
-	c.WorkerArgs = []string{"--shared-secrets"}
+	c.WorkerArgs = []string{Key("worker.shared_secrets", "true")}
 	for _, m := range c.Masters {
-		m.Flags = []string{"--secrets-key-file", filepath.Join(c.Dir, "secrets.key")}
+		m.Flags = []string{Key("secrets.key_file", filepath.Join(c.Dir, "secrets.key"))}
 		c.LaunchOnSamePorts(t, m)
 	}
 	for _, m := range c.Masters {

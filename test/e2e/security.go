@@ -194,7 +194,7 @@ const RefusedCode = 4
 func (c *Cluster) CreateToken(t *testing.T, role model.Role, name string) (file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), name+".token")
-	c.Run(t, "token", "create", "--role", string(role), "--name", name, "--out", file).WantCode(t, 0)
+	c.Run(t, "operator", "token", "create", "--role", string(role), "--user", name, "--out", file).WantCode(t, 0)
 	info, err := os.Stat(file)
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("the token of %s: %v, %v", name, info, err)
@@ -214,7 +214,7 @@ func (c *Cluster) AuditLog(t *testing.T, m *Node, args ...string) []api.AuditVie
 	var v struct {
 		Lines []api.AuditView `json:"lines"`
 	}
-	c.Via(t, m, append([]string{"audit", "--lines", "0", "-o", "json"}, args...)...).WantCode(t, 0).Decode(t, &v)
+	c.Via(t, m, append([]string{"operator", "audit", "--limit", "0", "-o", "json"}, args...)...).WantCode(t, 0).Decode(t, &v)
 	return v.Lines
 }
 

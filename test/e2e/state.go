@@ -105,7 +105,7 @@ func (c *Cluster) Describe(t testing.TB, app model.JobID) api.JobView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
-	v, err := c.Client.Job(ctx, api.JobRequest{ID: string(app), Strong: true})
+	v, err := c.Client.Job(ctx, api.JobRequest{ID: string(app), Strong: true, RecordOnly: true})
 	if err != nil {
 		t.Fatalf("describe %s: %v", app, err)
 	}
@@ -198,14 +198,14 @@ func (c *Cluster) AwaitEnded(t testing.TB, app model.JobID, within time.Duration
 	return v
 }
 
-// KillAll kills every application and waits until the cluster is idle.
+// KillAll kills every job and waits until the cluster is idle.
 func (c *Cluster) KillAll(t testing.TB) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), SettleWithin)
 	defer cancel()
 	r, err := c.Client.Jobs(ctx, api.JobsRequest{})
 	if err != nil {
-		t.Fatalf("list applications: %v", err)
+		t.Fatalf("list jobs: %v", err)
 	}
 	for _, a := range r.Jobs {
 		if err := c.Client.KillJob(ctx, a.ID, "the test is over"); err != nil {
@@ -247,9 +247,12 @@ func (c *Cluster) AwaitIdle(t testing.TB) {
 // Driver returns the status of a cluster-mode driver.
 func (c *Cluster) Driver(t testing.TB, id string) api.DriverView {
 	t.Helper()
-	var v api.DriverView
-	c.Run(t, "driver", "status", id, "-o", "json").WantCode(t, 0).Decode(t, &v)
-	return v
+	var v api.JobView
+	c.Run(t, "job", "show", id, "-o", "json").WantCode(t, 0).Decode(t, &v)
+	if v.ClusterDriver == nil {
+		t.Fatalf("job %s has no cluster-mode driver: %+v", id, v)
+	}
+	return *v.ClusterDriver
 }
 
 // AwaitAttempt waits until the given attempt of a driver is running.

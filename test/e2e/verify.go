@@ -48,16 +48,47 @@ func (c *Cluster) Verify(t *testing.T, e *Monitor, rec *history.Recorder, flappe
 	t.Log(summary(rec.Operations()))
 }
 
-// ReplicaApps reads all pages of a list from one master. Its Staleness is that of the first page.
-func ReplicaApps(ctx context.Context, master rpc.ClusterService, req api.JobsRequest) (api.JobsResponse, error) {
-	all, err := master.Jobs(ctx, req)
-	for err == nil && all.NextPageToken != "" {
+// JobReader is one master's service, or a client.
+type JobReader interface {
+	Jobs(ctx context.Context, req api.JobsRequest) (api.JobsResponse, error)
+	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
+}
+
+// AppRecords reads all pages of a list, and returns the applications that have a full record: it replaces a
+// cluster-mode job with its applications. Its Staleness is that of the first page.
+func AppRecords(ctx context.Context, master JobReader, req api.JobsRequest) (api.JobsResponse, error) {
+	list, err := master.Jobs(ctx, req)
+	for err == nil && list.NextPageToken != "" {
 		var page api.JobsResponse
-		req.PageToken = all.NextPageToken
+		req.PageToken = list.NextPageToken
 		page, err = master.Jobs(ctx, req)
-		all.Jobs, all.NextPageToken = append(all.Jobs, page.Jobs...), page.NextPageToken
+		list.Jobs, list.NextPageToken = append(list.Jobs, page.Jobs...), page.NextPageToken
 	}
-	return all, err
+	if err != nil {
+		return list, err
+	}
+	var apps []api.JobView
+	for _, job := range list.Jobs {
+		if job.ClusterDriver == nil {
+			apps = append(apps, job)
+			continue
+		}
+		driver, err := master.Job(ctx, api.JobRequest{ID: string(job.ID), RecordOnly: true}) // a row names only the latest
+		if err != nil {
+			return list, err
+		}
+		for _, id := range driver.ClusterDriver.Apps {
+			app, err := master.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
+			if err != nil {
+				return list, err
+			}
+			if app.Active || req.IncludesTerminated() {
+				apps = append(apps, app)
+			}
+		}
+	}
+	list.Jobs = slices.DeleteFunc(apps, func(app api.JobView) bool { return app.Evicted })
+	return list, nil
 }
 
 // ReadReplica lists the applications in one master's replica, records them as reads, and returns
@@ -67,7 +98,7 @@ func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Re
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
 	called := rec.Now()
-	r, err := ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.JobsRequest{Ended: true})
+	r, err := AppRecords(ctx, rpc.ClusterClient(e.To(t, m)), api.JobsRequest{All: true})
 	if err != nil {
 		t.Fatalf("list the applications of %s: %v", m.Name, err)
 	}
@@ -131,7 +162,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 	if err != nil {
 		return err.Error()
 	}
-	apps, err := ReplicaApps(ctx, svc, api.JobsRequest{Ended: true})
+	apps, err := AppRecords(ctx, svc, api.JobsRequest{All: true})
 	if err != nil {
 		return err.Error()
 	}
@@ -149,25 +180,28 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 		if a.ExecutorCores > largest {
 			continue // never placed
 		}
-		v, err := svc.Job(ctx, api.JobRequest{ID: string(a.ID)})
+		v, err := svc.Job(ctx, api.JobRequest{ID: string(a.ID), RecordOnly: true})
 		if err != nil {
 			return err.Error()
 		}
 		for _, x := range LiveExecutors(v) {
 			if x.State != model.ExecutorRunning {
-				return fmt.Sprintf("%s/%d is %s", x.App, x.ID, x.State)
+				return fmt.Sprintf("%s/%d is %s", x.Job, x.ID, x.State)
 			}
 			d := derived[x.Worker]
 			derived[x.Worker] = account{d.Cores + x.Cores, d.MemoryMiB + x.MemoryMiB, d.Executors + 1}
 			known = append(known, x.PID)
 		}
 	}
-	drivers, err := c.Client.Jobs(ctx, api.JobsRequest{DriverState: driverstate.Running})
+	drivers, err := c.Client.Jobs(ctx, api.JobsRequest{State: model.JobRunning})
 	if err != nil {
 		return err.Error()
 	}
 	for _, job := range drivers.Jobs {
 		x := job.ClusterDriver
+		if x == nil || x.State != driverstate.Running {
+			continue
+		}
 		d := derived[x.Worker]
 		derived[x.Worker] = account{d.Cores + x.Cores, d.MemoryMiB + x.MemoryMiB, d.Executors + 1}
 	}

@@ -47,7 +47,7 @@ func TestConnect_Benchmark(t *testing.T) {
 	// Both systems get one executor with one core. Spark collects a result in the driver's heap.
 	conf := filepath.Join(t.TempDir(), "connect.conf")
 	writeText(t, conf, "spark.cores.max 1\nspark.ui.enabled false\nspark.driver.memory 3g\nspark.driver.maxResultSize 0\n")
-	h.MasterFlags = []string{"--spark-connect-port", "15002", "--spark-connect-properties-file", conf}
+	h.MasterFlags = []string{"--spark-connect-port", "15002", e2e.Key("spark.connect_properties_file", conf)}
 	h.Workers = h.Workers[:1] // like Standalone
 	h.StartHearth(t, s)
 	url := "sc://" + h.Masters[0].Addr + "/;user_id=root"

@@ -25,7 +25,7 @@ import (
 func TestHistory_Benchmark(t *testing.T) {
 	s, sharing := e2e.StandaloneInstall(t), os.Getenv("HEARTH_BENCH_SHARING") != "false"
 	// The archive has no switch, but this store takes nothing.
-	on, off := historyCluster(t, s, sharing), historyCluster(t, s, sharing, "--archive-store=/dev/null/off")
+	on, off := historyCluster(t, s, sharing), historyCluster(t, s, sharing, e2e.Key("archive.store", "/dev/null/off"))
 	r := bench.NewReport("history")
 	measureArchiving(t, r, on, off)
 
@@ -36,9 +36,9 @@ func TestHistory_Benchmark(t *testing.T) {
 	}
 	hearth := func(context.Context) (float64, error) {
 		took := timePage(t, time.Now(), "http://"+on.Masters[0].HTTP+"/proxy/"+app+"/")
-		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "apps").Stdout)
+		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "job", "list").WantCode(t, 0).Stdout)
 		on.Run(t, "kill", server).WantCode(t, 0)
-		on.Run(t, "driver", "wait", server)
+		on.Run(t, "wait", server)
 		on.Masters[0].Fetch(t, "/proxy/"+app+"/") // reports the kill
 		return took.Seconds(), nil
 	}
@@ -77,7 +77,7 @@ func historyCluster(t *testing.T, s e2e.SparkInstall, sharing bool, masterFlags 
 
 // awaitClassSharing turns class sharing on, as it is in production, and waits for the worker's archive.
 func awaitClassSharing(t *testing.T, c *e2e.Cluster) {
-	w := c.RestartWith(t, c.Workers[0], "--spark-class-sharing")
+	w := c.RestartWith(t, c.Workers[0], e2e.Key("spark.class_sharing", "true"))
 	e2e.Eventually(t, 3*e2e.SparkWithin, "the worker has its classes", func() string {
 		if c.LogLines(t, w, "class cache is ready") == 0 {
 			return "not yet"

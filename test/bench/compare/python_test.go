@@ -55,7 +55,7 @@ func TestPython_Benchmark(t *testing.T) {
 
 func measurePython(t *testing.T, s e2e.SparkInstall, reverse bool) map[string]float64 {
 	c, dir, wheels := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s), t.TempDir(), e2e.PythonWheels(t)
-	c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", wheels)
+	c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", wheels))
 	for name, text := range map[string]string{"job.py": pandasJob, "requirements.txt": "pandas\npyarrow\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

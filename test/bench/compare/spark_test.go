@@ -137,7 +137,7 @@ func reportSpark(t *testing.T, s e2e.SparkInstall, samples sparkSamples) {
 
 // hearthManager does without class sharing, which does not affect when an executor is granted.
 func hearthManager(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall) func() int {
-	h.StartHearth(t, s, "--spark-class-sharing=false")
+	h.StartHearth(t, s, e2e.Key("spark.class_sharing", "false"))
 	return func() int { return leaderPID(t, h) }
 }
 

@@ -83,7 +83,7 @@ func (c *chaosRun) survivors(t *testing.T) map[model.JobID]any {
 		out[app] = e2e.PIDs(c.Describe(t, app))
 	}
 	for id := range c.drivers {
-		d, err := c.Client.Job(t.Context(), api.JobRequest{ID: string(id)})
+		d, err := c.Client.Job(t.Context(), api.JobRequest{ID: string(id), RecordOnly: true})
 		if err != nil {
 			t.Fatal(err)
 		}

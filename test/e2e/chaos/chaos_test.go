@@ -479,7 +479,7 @@ func (c *chaosRun) checkDrivers(t *testing.T) {
 		c.await(t, string(id)+" runs", func() string {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 			defer cancel()
-			job, err := c.Client.Job(ctx, api.JobRequest{ID: string(id), Strong: true})
+			job, err := c.Client.Job(ctx, api.JobRequest{ID: string(id), Strong: true, RecordOnly: true})
 			if err != nil {
 				return err.Error()
 			}

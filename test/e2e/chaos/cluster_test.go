@@ -94,11 +94,12 @@ func newChaosCluster(t *testing.T, logs string, s e2e.SparkInstall) *chaosCluste
 	for n, m := range spaces.Masters {
 		// Frequent snapshots make restarts and full disks meet them.
 		c.Masters = append(c.Masters, add(m, tlsconf.RoleMaster, n+1, "--spark-secret-file", secret,
-			"--bootstrap-expect", "3", "--tokens", "required", "--snapshot-threshold", "128", "--snapshot-interval", "10s"))
+			"--bootstrap-expect", "3", "--tokens", "required", "HEARTH_TEST_RAFT_SNAPSHOT_THRESHOLD=128", "HEARTH_TEST_RAFT_SNAPSHOT_INTERVAL=10s"))
 	}
 	for n := 1; n <= 3; n++ {
 		c.Workers = append(c.Workers, add(spaces.AddHost(t, hub, 10+n), tlsconf.RoleWorker, n,
-			"--cores", "64", "--memory", "16g", "--resources", "gpu=0,1", "--spark-home", s.Home, "--spark-class-sharing=false", "--shared-account"))
+			"--cores", "64", "--memory", "16g", "--offer-resource", "gpu=0,1", "--spark-home", s.Home,
+			e2e.Key("spark.class_sharing", "false"), "--shared-account"))
 	}
 	c.connect(t, caDir)
 	return c
@@ -321,7 +322,7 @@ func (c *chaosCluster) apps(t testing.TB) []api.JobView {
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
 	defer cancel()
-	r, err := c.Client.Jobs(ctx, api.JobsRequest{Ended: true})
+	r, err := e2e.AppRecords(ctx, c.Client, api.JobsRequest{All: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,8 +45,11 @@ func (c *chaosRun) startFlood(t *testing.T, round int) (stop func()) {
 		func(ctx context.Context) error { return submitAndKill(ctx, misplaced) },
 		func(ctx context.Context) error { return cl.KillJob(ctx, c.spark.App, "not his") },
 		func(ctx context.Context) error { _, err := cl.SubmitJob(ctx, job); return err }, // up to his quota
-		func(ctx context.Context) error { _, err := cl.Jobs(ctx, api.JobsRequest{Ended: true}); return err },
-		func(ctx context.Context) error { _, err := cl.Waiting(ctx); return err },
+		func(ctx context.Context) error { _, err := cl.Jobs(ctx, api.JobsRequest{All: true}); return err },
+		func(ctx context.Context) error {
+			_, err := cl.Jobs(ctx, api.JobsRequest{State: model.JobWaiting})
+			return err
+		},
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())

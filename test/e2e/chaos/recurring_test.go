@@ -105,7 +105,7 @@ func (c *chaosRun) checkReplaced(t *testing.T) {
 	c.await(t, "exactly one version runs", func() string {
 		ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 		defer cancel()
-		list, err := c.Client.Jobs(ctx, api.JobsRequest{Merge: true})
+		list, err := c.Client.Jobs(ctx, api.JobsRequest{})
 		if err != nil {
 			return err.Error()
 		}

@@ -17,7 +17,8 @@ func TestCLI_UsageErrors(t *testing.T) {
 	for _, tc := range []struct {
 		args  []string
 		names []string
-		code  int // defaults to 2
+		keys  []string // see e2e.Key
+		code  int      // defaults to 2
 	}{
 		{args: []string{"nonsense"}, names: []string{"nonsense"}},
 		{args: []string{"--nonsense"}, names: []string{"--nonsense"}},
@@ -30,25 +31,25 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"master", "--join", "127.0.0.1:7072"}, names: []string{"bootstrap"}},
 		{args: []string{"master", "--join", "a:b:c", "--bootstrap-expect", "3"}, names: []string{"join", "a:b:c"}},
 		{args: []string{"master", "--bind", "0.0.0.0"}, names: []string{"TLS"}},
-		{args: []string{"master", "--raft-preset", "slow"}, names: []string{"preset", "slow"}},
-		{args: []string{"master", "--worker-failed-timeout", "soon"}, names: []string{"worker", "soon"}},
+		{args: []string{"master"}, keys: []string{e2e.Key("raft.preset", "slow")}, names: []string{"preset", "slow"}},
+		{args: []string{"master"}, keys: []string{e2e.Key("scheduler.worker_failed_timeout", "soon")}, names: []string{"worker", "soon"}},
 		{args: []string{"master", "--config", "/no/such/file.hcl"}, names: []string{"/no/such/file.hcl"}},
-		{args: []string{"master", "--tls-ca-file", "/no/such/ca.pem"}, names: []string{"tls"}},
+		{args: []string{"master"}, keys: []string{e2e.Key("tls.ca_file", "/no/such/ca.pem")}, names: []string{"tls"}},
 		{args: []string{"worker", "--cores", "-1"}, names: []string{"cores", "-1"}},
 		{args: []string{"worker", "--cores", "many"}, names: []string{"cores", "many"}},
 		{args: []string{"worker", "--memory", "12 parsecs"}, names: []string{"memory", "12 parsecs"}},
-		{args: []string{"worker", "--resources", "gpu"}, names: []string{"resource", "gpu"}},
+		{args: []string{"worker", "--offer-resource", "gpu"}, names: []string{"resource", "gpu"}},
 		{args: []string{"worker", "--label", "novalue"}, names: []string{"label", "novalue"}},
 		{args: []string{"worker", "--masters", "a:b:c"}, names: []string{"masters", "a:b:c"}},
 		{args: []string{"submit"}, names: []string{"arg"}},
 		{args: []string{"submit", "--cores", "0", "--", "true"}, names: []string{"--cores"}},
 		{args: []string{"submit", "--executors", "-1", "--", "true"}, names: []string{"--executors"}},
 		{args: []string{"submit", "--memory", "lots", "--", "true"}, names: []string{"--memory", "lots"}},
-		{args: []string{"submit", "--max-cores", "2", "--executor-cores", "4", "--", "true"}, names: []string{"--max-cores"}},
+		{args: []string{"submit", "--max-cores", "2", "--cores", "4", "--", "true"}, names: []string{"--max-cores"}},
 		{args: []string{"submit", "--resource", "gpu", "--", "true"}, names: []string{"--resource"}},
 		{args: []string{"submit", "--env", "NOT_SET_HERE", "--", "true"}, names: []string{"NOT_SET_HERE"}},
 		{args: []string{"submit", "--file", "/no/such/file", "--", "true"}, names: []string{"/no/such/file"}},
-		{args: []string{"submit", "--service", "--retries", "1", "--", "true"}, names: []string{"--service", "--retries"}},
+		{args: []string{"submit", "--service", "--completions", "2", "--", "true"}, names: []string{"--service", "--completions"}},
 		{args: []string{"submit", "--chdir", ".", "--private-dir", "--", "true"}, names: []string{"--chdir", "--private-dir"}},
 		{args: []string{"submit", "--wait", "--detach", "--", "true"}, names: []string{"--wait", "--detach"}},
 		{args: []string{"submit", "--max-runtime", "-5s", "--", "true"}, names: []string{"runtime"}},
@@ -63,17 +64,17 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"status", "--timeout", "0"}, names: []string{"--timeout", "must be positive"}},
 		{args: []string{"submit", "--max-runtime", "1ns", "--", "true"}, names: []string{"--max-runtime", "1ms"}},
 		{args: []string{"submit", "--executors", "2", "--min-executors", "5", "--", "true"}, names: []string{"--min-executors 5", "--executors"}},
-		{args: []string{"driver", "submit", "--max-runtime", "1ns", "--", "true"}, names: []string{"--max-runtime", "1ms"}},
+		{args: []string{"submit", "--deploy-mode", "cluster", "--max-runtime", "1ns", "--", "true"}, names: []string{"--max-runtime", "1ms"}},
 		{
-			args:  []string{"driver", "submit", "--artifact", "http://user:hidden@127.0.0.1:1/y", "--", "true"},
+			args:  []string{"submit", "--deploy-mode", "cluster", "--artifact", "http://user:hidden@127.0.0.1:1/y", "--", "true"},
 			names: []string{"user or password", "xxxxx"},
 		},
-		{args: []string{"driver", "submit", "--artifact", "ftp://127.0.0.1:1/y", "--", "true"}, names: []string{"scheme", "ftp"}},
-		{args: []string{"token", "create", "--role", "viewer", "--name", "v", "--expires", "1ns"}, names: []string{"--expires", "1s"}},
-		{args: []string{"ca", "init", "/no/such/dir", "--cluster", "a b"}, names: []string{"a b"}},
-		{args: []string{"apps", "-o", "yaml"}, names: []string{"yaml"}},
-		{args: []string{"app"}, names: []string{"arg"}},
-		{args: []string{"workers", "--all"}, names: []string{"--all"}},
+		{args: []string{"submit", "--deploy-mode", "cluster", "--artifact", "ftp://127.0.0.1:1/y", "--", "true"}, names: []string{"scheme", "ftp"}},
+		{args: []string{"operator", "token", "create", "--role", "viewer", "--user", "v", "--expires", "1ns"}, names: []string{"--expires", "1s"}},
+		{args: []string{"operator", "ca", "init", "/no/such/dir", "--cluster", "a b"}, names: []string{"a b"}},
+		{args: []string{"job", "list", "-o", "yaml"}, names: []string{"yaml"}},
+		{args: []string{"job", "show"}, names: []string{"arg"}},
+		{args: []string{"worker", "list", "--all"}, names: []string{"--all"}},
 		{args: []string{"logs"}, names: []string{"arg"}},
 		{args: []string{"logs", "--tail", "-5", "app-1"}, names: []string{"--tail"}},
 		{args: []string{"logs", "--tail", "x", "app-1"}, names: []string{"--tail"}},
@@ -84,8 +85,8 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"operator", "raft", "leave"}, names: []string{"arg"}},
 		{args: []string{"operator", "raft", "nonsense"}, names: []string{"nonsense"}},
 		{args: []string{"version", "extra"}, names: []string{"extra"}},
-		{args: []string{"demo", "--masters", "0"}, names: []string{"--masters"}},
-		{args: []string{"demo", "--workers", "-1"}, names: []string{"--workers"}},
+		{args: []string{"demo", "--master-count", "0"}, names: []string{"--master-count"}},
+		{args: []string{"demo", "--worker-count", "-1"}, names: []string{"--worker-count"}},
 		{args: []string{"demo", "--stop"}, names: []string{"--dir"}},
 		{args: []string{"demo", "--no-job"}, names: []string{"--keep"}},
 		{args: []string{"demo", "--stop", "--dir", "/no/such/dir"}, names: []string{"/no/such/dir"}},
@@ -95,10 +96,10 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"run", "--cores", "0", "echo", ":::", "a"}, names: []string{"cores"}, code: 254},
 		{args: []string{"run", "--jobs", "-1", "echo", ":::", "a"}, names: []string{"jobs"}, code: 254},
 		{args: []string{"run", "--halt", "later", "echo", ":::", "a"}, names: []string{"halt", "later"}, code: 254},
-		{args: []string{"run", "-a", "/no/such/file", "echo"}, names: []string{"/no/such/file"}, code: 254},
+		{args: []string{"run", "echo", "::::", "/no/such/file"}, names: []string{"/no/such/file"}, code: 254},
 		{args: []string{"run", "--memory", "lots", "echo", ":::", "a"}, names: []string{"--memory"}, code: 254},
 		{args: []string{"run", "--retries", "-1", "echo", ":::", "a"}, names: []string{"retries"}, code: 254},
-		{args: []string{"run", "--transferfile", "/no/such/file", "echo", ":::", "a"}, names: []string{"/no/such/file"}, code: 254},
+		{args: []string{"run", "--file", "/no/such/file", "echo", ":::", "a"}, names: []string{"/no/such/file"}, code: 254},
 	} {
 		t.Run(e2e.Clip(strings.Join(tc.args[:min(len(tc.args), 4)], " ")), func(t *testing.T) {
 			want := 2
@@ -107,7 +108,8 @@ func TestCLI_UsageErrors(t *testing.T) {
 			}
 			// Port 1 is closed. The temporary data directory contains the damage if a daemon starts
 			// despite its flags.
-			cmd := e2e.StartHearth(t, []string{"HEARTH_MASTERS=127.0.0.1:1", "HEARTH_CONFIG_DATA_DIR=" + t.TempDir()}, "", tc.args...)
+			env := append([]string{"HEARTH_MASTERS=127.0.0.1:1", "HEARTH_CONFIG_DATA_DIR=" + t.TempDir()}, tc.keys...)
+			cmd := e2e.StartHearth(t, env, "", tc.args...)
 			kill := time.AfterFunc(e2e.SettleWithin, func() { _ = cmd.Cmd.Process.Kill() })
 			defer kill.Stop()
 			r := cmd.Wait(t)
@@ -160,7 +162,7 @@ func TestCLI_InvalidConfigFile(t *testing.T) {
 func TestCLI_NotFoundErrors(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1})
 	for _, args := range [][]string{
-		{"app", "app-20000101000000-0001"},
+		{"job", "show", "app-20000101000000-0001"},
 		{"kill", "app-20000101000000-0001"},
 		{"wait", "app-20000101000000-0001"},
 		{"logs", "app-20000101000000-0001"},
@@ -170,8 +172,8 @@ func TestCLI_NotFoundErrors(t *testing.T) {
 		c.Run(t, args...).WantCode(t, 125).WantStderr(t, "app-20000101000000-0001", "never existed")
 	}
 	const driver = "driver-20000101000000-0001"
-	for _, command := range []string{"app", "kill", "wait", "logs"} {
-		c.Run(t, command, driver).WantCode(t, 125).WantStderr(t, driver, "never existed")
+	for _, command := range []string{"job show", "kill", "wait", "logs"} {
+		c.Run(t, append(strings.Fields(command), driver)...).WantCode(t, 125).WantStderr(t, driver, "never existed")
 	}
 	c.Run(t, "settings", "set", "no_such_setting=1").WantCode(t, 2).WantStderr(t, "no_such_setting")
 	c.Run(t, "settings", "set", "spread_out_apps=perhaps").WantCode(t, 2).WantStderr(t, "perhaps")

@@ -24,7 +24,7 @@ func TestClusterMode_ExitCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	wait := func(args ...string) []string {
-		return append([]string{"driver", "submit", "--wait", "--memory", "64m"}, args...)
+		return append([]string{"submit", "--deploy-mode", "cluster", "--wait", "--memory", "64m"}, args...)
 	}
 	t.Run("exit code", func(t *testing.T) {
 		c.Run(t, wait("--", "sh", "-c", "exit 3")...).WantCode(t, 3)
@@ -65,7 +65,8 @@ func TestClusterMode_SupervisedRelaunch(t *testing.T) {
 	if standby == leader {
 		standby = c.Masters[1]
 	}
-	r := c.Via(t, standby, "driver", "submit", "--supervise", "--memory", "64m", "--", "sh", "-c", "echo $HEARTH_MASTERS; sleep 600").WantCode(t, 0)
+	r := c.Via(t, standby, "submit", "--deploy-mode", "cluster", "--supervise", "--memory", "64m",
+		"--", "sh", "-c", "echo $HEARTH_MASTERS; sleep 600").WantCode(t, 0)
 	id := strings.TrimSpace(r.Stdout)
 	first := c.AwaitAttempt(t, id, 1)
 	leader.Proc.Kill9(t)
@@ -88,5 +89,5 @@ func TestClusterMode_SupervisedRelaunch(t *testing.T) {
 		t.Errorf("the third attempt is on %s, whose process was killed", third.Worker)
 	}
 	c.Run(t, "kill", id).WantCode(t, 0)
-	c.Run(t, "driver", "wait", id).WantCode(t, 130)
+	c.Run(t, "wait", id).WantCode(t, 130)
 }

@@ -46,7 +46,7 @@ func TestRunbook_Diagnose(t *testing.T) {
 		}
 
 		token := filepath.Join(dir, "ann.token")
-		c.Run(t, "token", "create", "--role", "submitter", "--name", "ann", "--out", token).WantCode(t, 0)
+		c.Run(t, "operator", "token", "create", "--role", "submitter", "--user", "ann", "--out", token).WantCode(t, 0)
 		submitter := e2e.Access{TLS: c.Access.TLS, Token: e2e.ReadToken(t, token)}
 		const heap = "/debug/pprof/heap"
 		leader := c.Leader(t) // it already knows the token

@@ -23,8 +23,8 @@ const quickstartHeading = "## Steps"
 
 var (
 	killedLine   = regexp.MustCompile(`Killed +hearth master --data-dir m(\d)`)
-	leaderLine   = regexp.MustCompile(`(?m)^master-[0-9a-f]+ +leader .* 127\.0\.0\.1:7(\d)70 `)
-	executorLine = regexp.MustCompile(`(?m)^(\d+) +- +RUNNING +\S+ \S+ +\d+(?: +\S+){4} +(\d+)`)
+	leaderLine   = regexp.MustCompile(`(?m)^master-[0-9a-f]+ +\S+ +leader .* 127\.0\.0\.1:8(\d)80$`)
+	executorLine = regexp.MustCompile(`(?m)^(\d+) +- +RUNNING +\S+ \S+(?: +\S+){3} +(\d+)`)
 )
 
 // Runs the walkthrough verbatim, with make stubbed out and, where permitted, in a private network
@@ -39,7 +39,7 @@ func TestDocs_TLSWalkthrough(t *testing.T) {
 	outputs := strings.Split(r.Stdout, "=====\n")
 	killed, leads := killedLine.FindStringSubmatch(r.Stderr), leaderLine.FindStringSubmatch(outputs[2])
 	if killed == nil || leads == nil || killed[1][0] == leads[1][0]+1 {
-		t.Errorf("master %q was killed, %q leads (ports 7070, 7170, 7270 are those of 1, 2 and 3)", killed, leads)
+		t.Errorf("master %q was killed, %q leads (ports 8080, 8180, 8280 are those of 1, 2 and 3)", killed, leads)
 	}
 	old, now := executors(outputs[1]), executors(outputs[2])
 	if len(old) != 2 || !slices.Equal(old, now) {
@@ -52,7 +52,7 @@ func TestDocs_TLSWalkthrough(t *testing.T) {
 	}
 }
 
-// executors extracts executor IDs and PIDs from the output of hearth app.
+// executors extracts executor IDs and PIDs from the output of hearth job show -o wide.
 func executors(outputs string) []string {
 	var out []string
 	for _, m := range executorLine.FindAllStringSubmatch(outputs, -1) {

@@ -54,7 +54,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 		"--service":               `"service": true,`,
 		"--service --max-cores 3": `"service": true, "max_cores": 3,`,
 	} {
-		script := `api /v1/apps -d '{` + fields + `"command": ["/bin/true"], "require": {"no": "such"}}' | jq -r .id`
+		script := `api /v1/jobs -d '{` + fields + `"command": ["/bin/true"], "require": {"no": "such"}}' | jq -r .id`
 		id = strings.TrimSpace(shell(ann, script).WantCode(t, 0).Stdout)
 		byCLI := c.As(t, ann, strings.Fields("submit --detach --require no=such "+flags+" -- /bin/true")...).WantCode(t, 0).App(t)
 		got, want := c.Describe(t, model.JobID(id)), c.Describe(t, byCLI)
@@ -64,8 +64,8 @@ func TestDocs_HTTPAPI(t *testing.T) {
 		}
 	}
 
-	shell(c.CreateToken(t, model.RoleViewer, "vera"), `api /v1/apps -d '{"command": ["true"]}'`).WantStderr(t, "403")
-	shell(c.CreateToken(t, model.RoleSubmitter, "bob"), "api /v1/apps/"+id+"/kill -X POST").WantStderr(t, "403")
+	shell(c.CreateToken(t, model.RoleViewer, "vera"), `api /v1/jobs -d '{"command": ["true"]}'`).WantStderr(t, "403")
+	shell(c.CreateToken(t, model.RoleSubmitter, "bob"), "api /v1/jobs/"+id+"/kill -X POST").WantStderr(t, "403")
 	e2e.Eventually(t, e2e.SettleWithin, "the audit log has the same events as for gRPC", func() string {
 		return e2e.MissingAudit(c.AuditLog(t, standby), []string{
 			"ann: submit job " + id + ": ok",
@@ -74,7 +74,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	})
 
 	if leader := c.Leader(t); leader != standby {
-		const submit = `api /v1/apps -d '{"command": ["true"], "request_id": "once"}' --retry 9 -o id.json && cat id.json`
+		const submit = `api /v1/jobs -d '{"command": ["true"], "request_id": "once"}' --retry 9 -o id.json && cat id.json`
 		before := shell(ann, submit).WantCode(t, 0).Stdout
 		leader.Proc.Kill9(t)
 		if after := shell(ann, submit).WantCode(t, 0).Stdout; after != before {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -46,8 +47,8 @@ func TestLogs_FollowThroughStandby(t *testing.T) {
 	if again.Stdout != "first\nlast\n" || !strings.Contains(again.Stderr, "complaint") {
 		t.Errorf("afterwards: stdout %q, stderr %q", again.Stdout, again.Stderr)
 	}
-	if r := c.Via(t, standby, "logs", "--stdout", "--tail", "5", ref).WantCode(t, 0); r.Stdout != "last\n" {
-		t.Errorf("the last 5 bytes are %q", r.Stdout)
+	if r := c.Via(t, standby, "logs", "--stdout", "--tail", "1", ref).WantCode(t, 0); r.Stdout != "last\n" {
+		t.Errorf("the last line is %q", r.Stdout)
 	}
 }
 
@@ -141,17 +142,19 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 			hearth run -j 1 'echo Needle {} >>/proc/$PPID/fd/1' ::: 0 1 >/dev/null 2>&1; exit 1
 		fi
 		echo needle of attempt 2 >&2; until [ -e gate ]; do sleep 0.05; done; echo last needle >&2`
-	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--name", "etl", "--supervise", "--memory", "64m", "--chdir", dir,
+	driver := strings.TrimSpace(c.Run(t, "submit", "--deploy-mode", "cluster", "--name", "etl", "--supervise", "--memory", "64m", "--chdir", dir,
 		"--", "sh", "-c", strings.ReplaceAll(script, "hearth", e2e.Binary)).WantCode(t, 0).Stdout)
 	c.AwaitAttempt(t, driver, 2)
 	app := string(c.Driver(t, driver).Apps[0])
 	attempts := fmt.Sprintf("%s/1/stderr: needle of attempt 1\n%[1]s/2/stderr: needle of attempt 2\n", driver)
 	executors := fmt.Sprintf("%s/0/stdout: Needle 0\n%[1]s/0/stdout: Needle 1\n", app)
+	chosenJob := regexp.MustCompile(`^hearth: etl is ` + driver + `, submitted .* ago\n`)
 	search := func(when, want string) {
 		t.Helper()
 		for _, job := range []string{"etl", driver, app} {
-			if r := c.Run(t, "logs", "--grep", "(?i)needle", job).WantCode(t, 0); r.Stdout != want || r.Stderr != "" {
-				t.Errorf("%s, by %s: got %q and warnings %q, want %q", when, job, r.Stdout, r.Stderr, want)
+			r := c.Run(t, "logs", "--grep", "(?i)needle", job).WantCode(t, 0)
+			if warnings := chosenJob.ReplaceAllString(r.Stderr, ""); r.Stdout != want || warnings != "" {
+				t.Errorf("%s, by %s: got %q and warnings %q, want %q", when, job, r.Stdout, warnings, want)
 			}
 		}
 		c.Run(t, "logs", "--grep", "absent", "etl").WantCode(t, 1)
@@ -168,7 +171,7 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 		t.Errorf("following: got %q, want %q", got, last)
 	}
 
-	c.Run(t, "drain", "--wait", "--timeout", "1m", c.Workers[0].ID).WantCode(t, 0)
+	c.Run(t, "worker", "drain", "--wait", "--timeout", "1m", c.Workers[0].ID).WantCode(t, 0)
 	c.Workers[0].Proc.Kill9(t)
 	search("archived", attempts+last+executors)
 
@@ -186,9 +189,9 @@ func TestLogs_GrepSearchesLiveArchivedAndEvictedJobs(t *testing.T) {
 func TestLogs_FindsEvictedAttemptOnItsWorker(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 1})
-	driver := strings.TrimSpace(c.Run(t, "driver", "submit", "--supervise", "--memory", "64m", "--chdir", t.TempDir(),
+	driver := strings.TrimSpace(c.Run(t, "submit", "--deploy-mode", "cluster", "--supervise", "--memory", "64m", "--chdir", t.TempDir(),
 		"--", "sh", "-c", `[ -e tried ] || { touch tried; exit 1; }`).WantCode(t, 0).Stdout)
-	c.Run(t, "driver", "wait", driver).WantCode(t, 0)
+	c.Run(t, "wait", driver).WantCode(t, 0)
 	evictAll(t, c)
 	c.Run(t, "logs", driver+"/1").WantCode(t, 0).WantStderr(t, api.LogHeaderStart)
 	c.Run(t, "logs", "--grep", "x", driver).WantCode(t, 1)

@@ -54,7 +54,7 @@ func inScratch(t *testing.T, env []string, program, script string) (e2e.Result, 
 var hostAndTimes = regexp.MustCompile(`\t[^\t]+\t\d{10}\.\d{3}\t[ \d]{6}\.\d{3}\t`)
 
 // compareWithParallel checks that each script has the same output, exit code and files with hearth
-// run as with GNU parallel.
+// run as with GNU parallel. A script passes $TWO_TRIES to --retries, because only GNU parallel counts the first try.
 func compareWithParallel(t *testing.T, env []string, scripts ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("parallel"); err != nil {
@@ -63,8 +63,8 @@ func compareWithParallel(t *testing.T, env []string, scripts ...string) {
 	for i, script := range scripts {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()
-			want, wantFiles := inScratch(t, nil, "parallel", script)
-			got, gotFiles := inScratch(t, env, e2e.Binary+" run", script)
+			want, wantFiles := inScratch(t, nil, "parallel", "TWO_TRIES=2; "+script)
+			got, gotFiles := inScratch(t, env, e2e.Binary+" run", "TWO_TRIES=1; "+script)
 			if diff := cmp.Diff(want.Stdout, got.Stdout) + cmp.Diff(wantFiles, gotFiles); diff != "" || got.Code != want.Code {
 				t.Errorf("%s\nexit code %d, want %d (-parallel +hearth):\n%s\nparallel: %s\nhearth: %s", script,
 					got.Code, want.Code, diff, want.Stderr, got.Stderr)
@@ -86,7 +86,7 @@ echo :::: empty
 echo ::: a b :::+ 1 2 3 ::: x y
 echo ::: a b c d ::::+ n csv
 echo :::: n n :::+ a b
--a n echo ::: a :::: - <crlf
+echo :::: n ::: a :::: - <crlf
 -0 echo :::: nul ::: $'x\ny'
 --colsep , echo {1}:{2}:{3}:{-1}:{2//}:{} <csv
 -C '\s+' echo {3} {} ::: ' a  b' ::: $'c\td'
@@ -104,7 +104,7 @@ func TestRun_ExecutesLikeGNUParallel(t *testing.T) {
 		`p 'wc -l {} &> {.}.out; echo $PARALLEL_SEQ $(({%} > 0))' ::: n csv`,
 		`p --tag 'printf "1\r\n\n%s" {2}' ::: a b ::: 'x y'`,
 		`p --results r echo ::: a/b 'c\d' ::: 'x y' >/dev/null`, // some releases do not also print the output
-		`p -j1 --retries 2 'echo {} >> tries; echo out; exit {}' ::: 0 3`,
+		`p -j1 --retries $TWO_TRIES 'echo {} >> tries; echo out; exit {}' ::: 0 3`,
 		`p -j1 --halt soon,fail=1 'echo {}; exit {}' ::: 0 7 8`,
 		`printf '%s\n' 7 0 8 9 0 0 1 | p -j1 --halt now,fail=30% 'echo {}; exit {}'`,
 		`set -- ::: 'echo abc' 'test -e fixed' 'test -e fixed || kill -9 $$'
@@ -117,25 +117,26 @@ func TestRun_ExecutesLikeGNUParallel(t *testing.T) {
 
 func TestRun_RejectsOtherGNUParallelSyntax(t *testing.T) {
 	for args, name := range map[string]string{
-		"echo '{= s/a/b/ =}' ::: a":     "{= s/a/b/ =}",
-		"echo {2.} ::: a":               "{2.}",
-		"--colsep , echo {-2} ::: a":    "{-2}",
-		"--colsep '|' echo ::: a":       "colsep",
-		"--plus echo {..} ::: a":        "--plus",
-		"-n2 echo ::: a":                "-n2",
-		"-j+2 echo ::: a":               "--jobs",
-		"--halt now,done=1 echo ::: a":  "done=1",
-		"--timeout 200% echo ::: a":     "--timeout",
-		"--retries 0 echo ::: a":        "--retries",
-		"--workdir {//} echo ::: a":     "{//}",
-		"--results r.csv echo ::: a":    "r.csv",
-		"--transfer=n echo ::: a":       "--transfer",
-		"-a n echo :::+ a":              ":::+",
-		"echo ::: a :::: empty":         "source 2 is empty",
-		"--resume echo ::: a":           "--joblog",
-		"::: 'echo a'":                  "no command",
-		"--env A,B echo ::: a":          "A,B",
-		"--return x --wd /tmp echo <n ": "--return",
+		"echo '{= s/a/b/ =}' ::: a":        "{= s/a/b/ =}",
+		"echo {2.} ::: a":                  "{2.}",
+		"--colsep , echo {-2} ::: a":       "{-2}",
+		"--colsep '|' echo ::: a":          "colsep",
+		"--plus echo {..} ::: a":           "--plus",
+		"-n2 echo ::: a":                   "-n2",
+		"-j+2 echo ::: a":                  "--jobs",
+		"--halt now,done=1 echo ::: a":     "done=1",
+		"--timeout 10 echo ::: a":          "--timeout",
+		"--task-timeout 200% echo ::: a":   "--task-timeout",
+		"--retries -1 echo ::: a":          "--retries",
+		"--chdir {//} echo ::: a":          "{//}",
+		"--results r.csv echo ::: a":       "r.csv",
+		"--transfer echo ::: a":            "--transfer",
+		"echo :::+ a":                      ":::+",
+		"echo ::: a :::: empty":            "source 2 is empty",
+		"--resume echo ::: a":              "--joblog",
+		"::: 'echo a'":                     "no command",
+		"--env A,B echo ::: a":             "A,B",
+		"--return x --chdir /tmp echo <n ": "--return",
 	} {
 		r, _ := inScratch(t, nil, e2e.Binary+" run --dry-run", "p "+args)
 		r.WantCode(t, 254).WantStderr(t, name)

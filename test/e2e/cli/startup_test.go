@@ -29,10 +29,10 @@ func TestDaemon_StartupErrors(t *testing.T) {
 	dir := t.TempDir()
 	e2e.StartWith(t, dir, "bash", []string{"PATH=" + filepath.Dir(e2e.Binary) + ":" + os.Getenv("PATH")}, "", "-euc", `
 		touch file; mkdir mount shared foreign others; chmod 777 shared; install -m 0 /dev/null foreign/lock
-		hearth ca init ca --cluster c
-		for name in valid revoked; do hearth ca issue --role master --name $name --san 127.0.0.1; done
-		hearth ca issue --role master --name other --san other.example
-		hearth ca revoke master/revoked; cp ca/revoked.pem revoked
+		hearth operator ca init ca --cluster c
+		for name in valid revoked; do hearth operator ca issue master/$name --san 127.0.0.1; done
+		hearth operator ca issue master/other --san other.example
+		hearth operator ca revoke master/revoked; cp ca/revoked.pem revoked
 		for copy in keyless unreadable exposed; do cp -a valid $copy; done
 		rm keyless/key.pem; chmod 0 unreadable/key.pem; chmod 644 exposed/key.pem`).Wait(t).WantCode(t, 0)
 
@@ -60,8 +60,8 @@ func TestDaemon_StartupErrors(t *testing.T) {
 		{"master", "--spark-port " + busy, 1, []string{self, "change --spark-port"}, nil},
 		{"master", "--spark-rest-port " + busy, 1, []string{self, "change --spark-rest-port"}, nil},
 		{
-			"master", "--tokens required --spark-reverse-proxy --spark-reverse-proxy-port " + busy, 1,
-			[]string{self, "change --spark-reverse-proxy-port"},
+			"master", "--tokens required " + e2e.Key("spark.reverse_proxy", "true") + " " + e2e.Key("spark.reverse_proxy_port", busy), 1,
+			[]string{self, "change spark.reverse_proxy_port"},
 			nil,
 		},
 		{"master", "--allow-insecure --bind 0.0.0.0 --advertise m1 --http-port 80", 1, []string{"port 80 is privileged", "--http-port"}, lowPorts},
@@ -80,9 +80,9 @@ func TestDaemon_StartupErrors(t *testing.T) {
 		{both, "--data-dir foreign", 1, []string{"foreign/lock has owner", "mode 0000", "chown"}, unprivileged},
 		{both, "--data-dir mount", 1, []string{"/mount is on a read-only file system"}, readOnly},
 
-		{"worker", "--tls-dir valid", 2, []string{"valid/cert.pem", "hearth ca issue --role worker"}, nil},
-		{"master", "--tls-dir revoked", 2, []string{"revoked/cert.pem: is revoked", "hearth ca issue"}, nil},
-		{"master", "--tls-dir keyless", 2, []string{"keyless/key.pem", "hearth ca issue --role master"}, nil},
+		{"worker", "--tls-dir valid", 2, []string{"valid/cert.pem", "hearth operator ca issue worker/NAME"}, nil},
+		{"master", "--tls-dir revoked", 2, []string{"revoked/cert.pem: is revoked", "hearth operator ca issue"}, nil},
+		{"master", "--tls-dir keyless", 2, []string{"keyless/key.pem", "hearth operator ca issue master/NAME"}, nil},
 		{"master", "--tls-dir unreadable", 2, []string{"unreadable/key.pem has owner", "chown"}, unprivileged},
 		{"master", "--tls-dir exposed", 2, []string{"chmod 600", "exposed/key.pem"}, nil},
 		{"master", "--tls-dir other --data-dir file", 1, []string{"issue it with --san 127.0.0.1"}, nil}, // a warning
@@ -103,7 +103,8 @@ func TestDaemon_StartupErrors(t *testing.T) {
 					defaults, _, _ = strings.Cut(defaults, "--spark-port") // they would need a secret
 				}
 				argv := slices.Concat(tc.under, []string{e2e.Binary, daemon, "--data-dir", t.TempDir()}, strings.Fields(defaults+" "+tc.flags))
-				t.Log(e2e.StartIn(t, dir, argv...).Wait(t).WantCode(t, tc.code).WantStderr(t, tc.want...).Stderr)
+				argv, keys := e2e.SplitKeys(argv)
+				t.Log(e2e.StartWith(t, dir, argv[0], keys, "", argv[1:]...).Wait(t).WantCode(t, tc.code).WantStderr(t, tc.want...).Stderr)
 			})
 		}
 	}

@@ -54,7 +54,7 @@ func TestSubmit_ExitCodes(t *testing.T) {
 		waiting := c.Start(t, "submit", "--wait", "--name", "to-kill", "--", "sleep", "600")
 		var app model.JobID
 		e2e.Eventually(t, e2e.SettleWithin, "the application runs", func() string {
-			for _, a := range c.Status(t).Apps {
+			for _, a := range c.Status(t).Jobs {
 				if a.Name == "to-kill" && a.Running > 0 {
 					app = a.ID
 					return ""
@@ -123,8 +123,8 @@ func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 2})
 	r := c.Run(t, "submit", "--wait", "--completions", "4", "--retries", "1", "--", "sh", "-c", "[ $HEARTH_JOB_INDEX != 2 ] || exit 7")
 	app := r.WantCode(t, 7).WantStderr(t, "1 of 4 indexes failed (2)").App(t)
-	e2e.Eventually(t, e2e.SettleWithin, "hearth app lists the failed index", func() string {
-		if out := c.Run(t, "app", string(app)).Stdout; !strings.Contains(out, "failed      1 of 4: index 2\n") ||
+	e2e.Eventually(t, e2e.SettleWithin, "hearth job show lists the failed index", func() string {
+		if out := c.Run(t, "job", "show", string(app)).Stdout; !strings.Contains(out, "failed      1 of 4: index 2\n") ||
 			!strings.Contains(out, "completed   3 of 4\n") {
 			return out
 		}

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -183,39 +182,36 @@ func newMask(t *testing.T) []masking {
 		{`\bapp-\d{14}-`, "app-TIME-"},
 		{`\bworker-\d{14}-[0-9a-f]+\b`, "WORKER"},
 		{`\bmaster-[0-9a-f]{12}\b`, "MASTER"},
-		{`(?m) master-\d$`, " NAME"}, // any of them may lead
-		{`\bhearth-[0-9a-f]{16}\b`, "CLUSTER"},
+		{` master-\d\b`, " NAME"}, // any of them may lead
 		{`127\.0\.0\.1:\d+`, "ADDRESS"},
-		{`(?m) (devel|v\d+\.\d+\.\d+\S*)( |$)`, " VERSION$2"},
-		{`(/[^\s,:"]*)*/worker-1\b`, "WORKER_DIR"},
-		{`\b(index|term|lag) \d+`, "$1 N"},
-		{`(?m)^access: .*$`, "access: HOW"},                            // differs between secure and insecure runs
-		{`\b(true|false)(\s+)(true|false)(\s+)(\d+|-)`, "$1$2$3${4}N"}, // VOTER, ALIVE, LAST INDEX
+		{`(?m)^Access .*$`, "Access  HOW"}, // differs between secure and insecure runs
 		{`[\d.]+ (core|GiB)-seconds`, "N $1-seconds"},
 		{`[\d.]+ seconds, \d+%`, "N seconds, N%"},
-		{`mean memory \d+ (.*) \d+ MiB`, "mean memory N $1 N MiB"},
-		{`peak memory \d+`, "peak memory N"},
+		{`mean memory \d\S* (.*) allocated \d\S*`, "mean memory N $1 allocated N"},
+		{`peak memory \d\S*`, "peak memory N"},
 		{`\b\d+(\.\d+)?(µs|ms|s)\b`, "DURATION"},
 		{`(?m)\b` + regexp.QuoteMeta(host) + `\b`, "HOST"},
 		{`\b` + regexp.QuoteMeta(who.Username) + `\b`, "USER"},
 		{` {2,}`, "  "}, // column widths depend on the masked values
 		{`(?m) +$`, ""},
-		// What is used varies, and is a dash until the first sample.
-		{`(WORKER \(\S+\)  \d+)  (?:mean )?\S+  (\S+)  (?:peak )?\S+  \S+  \d+`, "$1  N  $2  N  N  PID"},
-		{`(?m)^(app-TIME-\d+(?:  \S+){5})  \S+  (\S+)  \S+`, "$1  N  $2  N"},
+		// What is used varies, and is absent or a dash until the first sample.
+		{`(?m)^((?:RESOURCE|cores|memory)(?:  \S+){3})  \S+$`, "$1"},
+		{`(?m)^(\d+  \S+  worker-1)  (?:\S+/)?(\S+)  (?:\S+/)?(\S+)`, "$1  $2  $3"},
 		{`used now  \S+ (.*), \S+ (.*), \S+ (.*)\n(  \(.*\)\n)?`, "used now  N $1, N $2, N $3\n"},
-		{`(?m)^(WORKER  .*  \d+/\d+)  \S+  (\S+)  \S+  \S+  \S+`, "$1  N  $2  N  N  LOAD"},
-		{`\n(no .*: worker-1\n  .*\n)+`, ""}, // what a worker lacks depends on the machine
+		{`(?m)^(WORKER  .*  \d+/\d+  \S+)  \S+  \S+$`, "$1  N  N"},
 	} {
 		out = append(out, masking{regexp.MustCompile(m[0]), m[1]})
 	}
-	if e2e.Secure() { // the test's workers rightly raise this alarm, a few seconds after they start
-		out = append(out, masking{regexp.MustCompile(`  ALARM .* SHARED_ACCOUNT: .*\n`), ""})
+	const wrapped = `.*\n(  .*\n)*` // the rest of an item that needs attention
+	if e2e.Secure() {               // the test's workers rightly raise this alarm, a few seconds after they start
+		out = append(out,
+			masking{regexp.MustCompile(`- ALARM .* SHARED_ACCOUNT: ` + wrapped), ""},
+			masking{regexp.MustCompile(`is degraded: users' jobs share one Unix account\.`), "is healthy."},
+			masking{regexp.MustCompile(`is down; and 2 more problems\.`), "is down; the next master failure costs the quorum."})
 	}
 	// The machine's disk may be nearly full.
-	out = append(out, masking{regexp.MustCompile(`  SCRATCH_LOW .*\n`), ""},
-		masking{regexp.MustCompile(`needs attention:\n$`), "nothing needs attention\n"},
-		masking{regexp.MustCompile(`MASTER master-\d:`), "MASTER NAME:"})
+	out = append(out, masking{regexp.MustCompile(`- SCRATCH_LOW ` + wrapped), ""},
+		masking{regexp.MustCompile(`Needs attention:\n\n`), "Nothing needs attention.\n\n"})
 	return out
 }
 
@@ -237,10 +233,18 @@ func masked(mask []masking, text string) string {
 }
 
 func TestHarness_TranscriptMasking(t *testing.T) {
-	in := "MASTER               ROLE\nmaster-86357917056b  standby  true   true   8  127.0.0.1:43977\n" +
-		"master-269b0a1600d7  leader   true   true   8  127.0.0.1:1\nended 2026-11-30T11:54:09.629Z after " +
-		(1500 * time.Millisecond).String() + "\n"
-	want := "MASTER  ROLE\nMASTER  leader  true  true  N  ADDRESS\nMASTER  standby  true  true  N  ADDRESS\nended TIME after DURATION\n"
+	in := "MASTER               NAME      ROLE     HTTP\n" +
+		"master-86357917056b  master-1  standby  127.0.0.1:43977\n" +
+		"master-269b0a1600d7  master-2  leader   127.0.0.1:1\n" +
+		"ended       2026-11-30T11:54:09Z (3s ago)\n" +
+		"cores     4      1          3      0.0\n" +
+		"0         RUNNING  worker-1  0.0/1  1m/512m\n"
+	want := "MASTER  NAME  ROLE  HTTP\n" +
+		"MASTER  NAME  leader  ADDRESS\n" +
+		"MASTER  NAME  standby  ADDRESS\n" +
+		"ended  TIME (DURATION ago)\n" +
+		"cores  4  1  3\n" +
+		"0  RUNNING  worker-1  1  512m\n"
 	if got := masked(newMask(t), in); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -35,7 +35,13 @@ func TestCLI_WorksThroughAnyMaster(t *testing.T) {
 		if got := string(status.Staleness.Leader); got != leader.ID {
 			t.Errorf("%s reports leader %q, want %s", m.Name, got, leader.ID)
 		}
-		for _, args := range [][]string{{"app", string(app)}, {"apps"}, {"workers"}, {"logs", string(app) + "/0"}, {"kill", string(app)}} {
+		for _, args := range [][]string{
+			{"job", "show", string(app)},
+			{"job", "list"},
+			{"worker", "list"},
+			{"logs", string(app) + "/0"},
+			{"kill", string(app)},
+		} {
 			c.Via(t, m, args...).WantCode(t, 0)
 		}
 		c.Via(t, m, "wait", string(app)).WantCode(t, 130)
@@ -102,11 +108,11 @@ func TestCLI_WorkerStopHelpMentionsExecutors(t *testing.T) {
 	out := e2e.Hearth(t, "worker", "stop", "--help").WantCode(t, 0).Stdout
 	keep := ""
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, "--keep") && !strings.Contains(line, "hearth worker") {
+		if strings.Contains(line, "--keep-executors") && !strings.Contains(line, "hearth worker") {
 			keep = line
 		}
 	}
-	if !strings.Contains(keep, "executors") {
-		t.Errorf("the help for --keep does not mention executors: %q", keep)
+	if !strings.Contains(keep, "leave executors running") {
+		t.Errorf("the help for --keep-executors does not mention executors: %q", keep)
 	}
 }

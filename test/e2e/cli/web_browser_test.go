@@ -26,15 +26,19 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// shots checks that the page fits a phone, and saves it in light, dark and narrow variants.
+// shots checks that the page fits a tablet and a phone, and saves it in light, dark and narrow variants.
 func shots(t *testing.T, b *browser.Browser, name string) {
 	t.Helper()
 	b.Shot(t, name+"-light")
 	b.Do(t, colorScheme("dark"))
 	b.Shot(t, name+"-dark")
-	b.Do(t, colorScheme("light"), chromedp.EmulateViewport(390, 844))
+	b.Do(t, colorScheme("light"), chromedp.EmulateViewport(900, 1200))
+	b.Until(t, name+" fits a tablet", `[...document.querySelectorAll(".card")].every((e) => e.scrollWidth <= e.clientWidth + 1)`)
+	b.Do(t, chromedp.EmulateViewport(390, 844))
 	b.Until(t, name+" fits a phone", `document.documentElement.scrollWidth <= innerWidth &&
 		[...document.querySelectorAll("canvas")].every((c) => c.getBoundingClientRect().right <= innerWidth)`)
+	b.Until(t, name+" has a header of one row, and no part that scrolls sideways", `document.querySelector(".top").offsetHeight < 60 &&
+		[...document.querySelectorAll(".card, pre")].every((e) => e.scrollWidth <= e.clientWidth + 1)`)
 	b.Shot(t, name+"-phone")
 	b.Do(t, desktop())
 }
@@ -84,7 +88,7 @@ func openSite(t *testing.T, size e2e.Size) (b *browser.Browser, c *e2e.Cluster, 
 	if size.Masters > 1 {
 		shown = c.Standbys(t)[0]
 	}
-	shown = c.RestartWith(t, shown, "--http-cert-file", files.CertFile, "--http-key-file", files.KeyFile)
+	shown = c.RestartWith(t, shown, e2e.Key("http.cert_file", files.CertFile), e2e.Key("http.key_file", files.KeyFile))
 	site = "https://" + strings.Replace(shown.HTTP, "127.0.0.1", "ui.localhost", 1)
 
 	b.Do(t, desktop())
@@ -97,9 +101,13 @@ func TestWeb_Browser(t *testing.T) {
 	b.Open(t, site+"/login", ".login")
 	shots(t, b, "login")
 	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), ".tiles")
-	for _, n := range c.Nodes() {
-		b.Do(t, chromedp.WaitVisible(chromedp.CSS(`[id="`+n.ID+`"]`)))
+	for path, nodes := range map[string][]*e2e.Node{"masters": c.Masters, "workers": c.Workers} {
+		for _, n := range nodes {
+			b.Open(t, site+"/"+path, `[id="`+n.ID+`"]`)
+		}
+		shots(t, b, path)
 	}
+	b.Open(t, site+"/", ".tiles")
 	browser.Eval[bool](t, b, `window.notReloaded = true`)
 	app := submitShell(t, c, "seen <live>", 3, 2048, "while :; do date; sleep 1; done")
 	huge := submitShell(t, c, "huge", 1, 1<<20, "true")
@@ -114,6 +122,15 @@ func TestWeb_Browser(t *testing.T) {
 		painted(t, b, chart, "ember") // used
 	}
 	shots(t, b, "overview")
+	wantInPlace := func() {
+		t.Helper()
+		if !browser.Eval[bool](t, b, `window.notReloaded === true`) {
+			t.Error("the page reloaded instead of updating in place")
+		}
+	}
+	wantInPlace()
+	b.Open(t, site+"/masters", "table.rows")
+	browser.Eval[bool](t, b, `window.notReloaded = true`)
 	if leader := c.Leader(t); leader != shown {
 		leader.Proc.Kill9(t)
 		b.Until(t, "another leader is shown", fmt.Sprintf(
@@ -121,14 +138,13 @@ func TestWeb_Browser(t *testing.T) {
 				`!document.querySelector('tr[data-v^="leader"]').id.includes(%q)`, leader.ID))
 		c.Restart(t, leader)
 	}
-	if !browser.Eval[bool](t, b, `window.notReloaded === true`) {
-		t.Error("the page reloaded instead of updating in place")
-	}
+	wantInPlace()
 
 	worker := string(c.AwaitRunning(t, app, 3).Executors[0].Worker)
 	b.Open(t, fmt.Sprintf("%s/logs/%s/0/stdout", site, app), "[data-log]")
 	length := browser.Eval[int](t, b, `document.querySelector("[data-log]").textContent.length`)
 	b.Until(t, "the log grows", fmt.Sprintf(`document.querySelector("[data-log]").textContent.length > %d`, length))
+	shots(t, b, "log")
 	b.Open(t, site+"/workers/"+worker, ".tiles")
 	b.Press(t, "/drain", `form[action$="/undrain"]`)
 	b.Until(t, "the worker is drained", `document.querySelector("h1").textContent.includes("DRAINED")`)
@@ -138,7 +154,7 @@ func TestWeb_Browser(t *testing.T) {
 		t.Error(text)
 	}
 
-	b.Open(t, site+"/apps/"+string(app), "table.rows")
+	b.Open(t, site+"/jobs/"+string(app), "table.rows")
 	painted(t, b, "timeline", "good")
 	painted(t, b, "timeline", "calm") // the executors that the drain replaced
 	checkJobChart(t, c, b, app)
@@ -150,12 +166,14 @@ func TestWeb_Browser(t *testing.T) {
 	painted(t, b, "memory", "band0")
 	shots(t, b, "queues")
 	showFailedDriver(t, c, b, site)
-	b.Open(t, site+"/history", "table.rows")
-	shots(t, b, "history")
+	for name, path := range map[string]string{"usage": "/usage", "usage-jobs": "/usage?by=job", "secrets": "/secrets", "users": "/users"} {
+		b.Open(t, site+path, "table.rows")
+		shots(t, b, name)
+	}
 	wantQuiet(t, b, site)
 
 	b.Press(t, "/logout", ".login")
-	b.Open(t, site+"/apps", ".login")
+	b.Open(t, site+"/jobs", ".login")
 }
 
 func TestWeb_FirstPageIsTheViewers(t *testing.T) {
@@ -169,10 +187,11 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 		t.Helper()
 		b.Until(t, selector+" shows "+text, fmt.Sprintf(`!!document.querySelector(%q)?.textContent.includes(%q)`, selector, text))
 	}
-	shows(".own", "not run anything yet")
+	shows(".own", "no jobs yet")
 	shots(t, b, "first-new")
 
-	c.As(t, ann, "driver", "submit", "--name", "stream", "--supervise", "--memory", "64m", "--", "sh", "-c", "echo no such topic >&2; exit 3").WantCode(t, 0)
+	c.As(t, ann, "submit", "--deploy-mode", "cluster", "--name", "stream", "--supervise", "--memory", "64m",
+		"--", "sh", "-c", "echo no such topic >&2; exit 3").WantCode(t, 0)
 	c.As(t, ann, "submit", "--detach", "--name", "report", "--memory", "64m", "--", "sh", "-c", "echo no such table >&2; exit 2").WantCode(t, 0)
 	for i := range 17 {
 		c.As(t, ann, "submit", "--detach", "--name", fmt.Sprint("etl-", i), "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
@@ -189,8 +208,8 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	b.Do(t, desktop())
 
 	b.Press(t, "/logout", ".login")
-	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), ".attention")
-	shows(".attention", "stream of ann: it keeps crashing")
+	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), `[data-live="attention"] li`)
+	shows(`[data-live="attention"]`, "stream (user ann): it keeps crashing")
 	shots(t, b, "first-operator")
 	for _, path := range []string{"/workers", "/workers/" + c.Workers[0].ID, "/queues"} {
 		b.Open(t, site+path, "table.rows")
@@ -198,17 +217,17 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	}
 
 	// An error page is not fetched again, but its banner is.
-	b.Open(t, site+"/apps/none", "[data-still]")
+	b.Open(t, site+"/jobs/none", "[data-still]")
 	c.KillAll(t)
 	for _, w := range c.Workers {
-		c.Run(t, "drain", w.ID).WantCode(t, 0)
+		c.Run(t, "worker", "drain", w.ID).WantCode(t, 0)
 	}
-	shows(".alarms[data-live]", "No live worker")
+	shows(`[data-live="banner"]`, "no worker is in service")
 	shots(t, b, "first-error")
 	b.Open(t, site+"/", ".tiles")
 	shots(t, b, "first-drained")
-	c.Run(t, "undrain", c.Workers[0].ID).WantCode(t, 0)
-	b.Until(t, "the banner is gone", `!document.body.textContent.includes("No live worker")`)
+	c.Run(t, "worker", "undrain", c.Workers[0].ID).WantCode(t, 0)
+	b.Until(t, "the banner is gone", `!document.body.textContent.includes("no worker is in service")`)
 }
 
 func TestWeb_ScheduleAndRerun(t *testing.T) {
@@ -232,7 +251,7 @@ func TestWeb_ScheduleAndRerun(t *testing.T) {
 	b.Press(t, "/rerun", fmt.Sprintf(`form[action$="/rerun"]:not([action^=%q])`, first+"/"))
 
 	b.Follow(t, `.about a[href^="/schedules/"]`, ".bars")
-	b.Until(t, "both runs have a bar", `document.querySelectorAll('.bars a.bad[href^="/apps/"]').length === 2`)
+	b.Until(t, "both runs have a bar", `document.querySelectorAll('.bars a.bad[href^="/jobs/"]').length === 2`)
 	shots(t, b, "schedule")
 	b.Press(t, "/pause", `form[action$="/resume"]`)
 	b.Press(t, "/resume", `form[action$="/pause"]`)
@@ -293,7 +312,7 @@ func followLogEnd(t *testing.T, b *browser.Browser) {
 	b.Until(t, "the log grows", `(p => p.textContent !== selected && p.scrollTop + p.clientHeight >= p.scrollHeight - 2)(`+pre+`)`)
 }
 
-// showFailedDriver checks the page of a driver that has failed.
+// showFailedDriver checks the page of a driver that has failed, and searches its logs.
 func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site string) {
 	t.Helper()
 	resp, err := c.Client.SubmitJob(t.Context(), model.JobSpec{
@@ -303,12 +322,17 @@ func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site str
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Open(t, site+"/apps", `[id="`+string(resp.Job)+`"]`)
+	b.Open(t, site+"/jobs?state=all", `[id="`+string(resp.Job)+`"]`)
 	shots(t, b, "jobs")
-	b.Open(t, site+"/apps/"+string(resp.Job), ".log pre")
+	b.Open(t, site+"/jobs/"+string(resp.Job), ".log pre")
 	b.Until(t, "the reason is shown once, with the logs", `document.querySelectorAll(".log pre:not(:empty)").length === 2 &&
 		[...document.querySelectorAll(".reason, .note, .why")].filter((e) => e.textContent.includes("no such table")).length === 1`)
 	shots(t, b, "driver")
+
+	browser.Eval[string](t, b, `document.querySelector('form[action$="/search"] input').value = "No Such Table"`)
+	b.Press(t, "/search", ".hits mark")
+	shots(t, b, "search")
+	b.Follow(t, ".hits a", "mark#line")
 }
 
 // submitShell starts a service whose executors run a shell script.

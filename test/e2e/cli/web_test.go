@@ -61,8 +61,8 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 	e2e.Eventually(t, e2e.SettleWithin, "both executors run, and command and JSON agree in every field", func() string {
 		c.Via(t, m, "status", "-o", "json").WantCode(t, 0).Decode(t, &cli)
 		fetchJSON(t, m, "/v1/cluster", &served)
-		if len(cli.Apps) != 1 || cli.Apps[0].Running != 2 {
-			return fmt.Sprintf("applications %+v", cli.Apps)
+		if len(cli.Jobs) != 1 || cli.Jobs[0].Running != 2 {
+			return fmt.Sprintf("applications %+v", cli.Jobs)
 		}
 		return cmp.Diff(cli, served, volatile)
 	})
@@ -74,20 +74,20 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 			t.Errorf("a worker's detail differs from the list (-list +detail):\n%s", diff)
 		}
 	}
-	for _, id := range []hearthmodel.JobID{served.Apps[0].ID, ended} {
+	for _, id := range []hearthmodel.JobID{served.Jobs[0].ID, ended} {
 		var byCommand api.JobView
-		c.Via(t, m, "app", string(id), "-o", "json").WantCode(t, 0).Decode(t, &byCommand)
-		var byAPI web.AppDetail
-		fetchJSON(t, m, "/v1/apps/"+string(id), &byAPI)
-		if diff := cmp.Diff(byCommand, byAPI.App); diff != "" {
+		c.Via(t, m, "job", "show", string(id), "-o", "json").WantCode(t, 0).Decode(t, &byCommand)
+		var byAPI web.JobDetail
+		fetchJSON(t, m, "/v1/jobs/"+string(id), &byAPI)
+		if diff := cmp.Diff(byCommand, byAPI.Job); diff != "" {
 			t.Errorf("application %s (-command +JSON):\n%s", id, diff)
 		}
-		page := m.Page(t, "/apps/"+string(id))
+		page := m.Page(t, "/jobs/"+string(id))
 		showsFields(t, page, byCommand)
 		for _, e := range byCommand.Executors {
 			for _, want := range []string{
-				fmt.Sprintf(`id="%s-%d" data-v="%s"`, e.App, e.ID, e.State),
-				"/workers/" + string(e.Worker), fmt.Sprintf("/logs/%s/%d/stdout", e.App, e.ID),
+				fmt.Sprintf(`id="%s-%d" data-v="%s"`, e.Job, e.ID, e.ShownState()),
+				"/workers/" + string(e.Worker), fmt.Sprintf("/logs/%s/%d/stdout", e.Job, e.ID),
 			} {
 				if !strings.Contains(page, want) {
 					t.Errorf("the page of %s lacks %q", id, want)
@@ -141,7 +141,7 @@ func sumsAgree(t *testing.T, m *e2e.Node, v api.ClusterView) {
 	want := []string{
 		fmt.Sprintf("hearth_cores %d\n", cores), fmt.Sprintf("hearth_cores_allocated %d\n", used),
 		fmt.Sprintf("hearth_memory_bytes %s\n", float(memory<<20)),
-		fmt.Sprintf("hearth_apps{state=\"RUNNING\"} %d\n", len(v.Apps)), "hearth_executors{state=\"RUNNING\"} 2\n",
+		fmt.Sprintf("hearth_apps{state=\"RUNNING\"} %d\n", len(v.Jobs)), "hearth_executors{state=\"RUNNING\"} 2\n",
 		"hearth_apps{state=\"FINISHED\"} 1\n",
 	}
 	for _, state := range hearthmodel.WorkerStates() {
@@ -209,14 +209,14 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 	app := c.Run(t, "submit", "--service", "--name", "target", "--executors", "2", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0).App(t)
 	e2e.Eventually(t, e2e.SettleWithin, "the executors run", func() string {
 		var v api.JobView
-		c.Run(t, "app", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
+		c.Run(t, "job", "show", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
 		if v.Running != 2 {
 			return fmt.Sprintf("%d run", v.Running)
 		}
 		return ""
 	})
 	if !e2e.Secure() { // with a token, the crawler is the job's owner
-		awaitAuditedReads(t, c, "/v1/apps/"+string(app)+"/submission")
+		awaitAuditedReads(t, c, "/v1/jobs/"+string(app)+"/submission")
 	}
 	hash := func() string {
 		v, err := c.Leader(t).View()

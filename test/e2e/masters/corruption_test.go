@@ -37,5 +37,5 @@ func TestMaster_CorruptLogIsRejectedAndRepaired(t *testing.T) {
 	}
 	repaired := rejoinEmpty(t, c, victim)
 	c.SameState(t)
-	c.Via(t, repaired, "app", string(app)).WantCode(t, 0)
+	c.Via(t, repaired, "job", "show", string(app)).WantCode(t, 0)
 }

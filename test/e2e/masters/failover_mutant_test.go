@@ -70,6 +70,7 @@ func TestFailover_CheckerCatchesEarlyAck(t *testing.T) {
 				c.Verify(t, e, rec, "")
 				return
 			}
+			c.SameState(t) // the old leader serves no read with a token until it has caught up
 			ops := rec.Operations()
 			for n, m := range c.Masters {
 				lines := c.ReadReplica(t, e, m, rec, e2e.ReplicaClient+n, ops)
@@ -161,7 +162,7 @@ func awaitReplicated(t *testing.T, c *e2e.Cluster, e *e2e.Monitor, name string) 
 	e2e.Eventually(t, e2e.SettleWithin, name+" is on every master", func() string {
 		for _, m := range c.Masters {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
-			r, err := e2e.ReplicaApps(ctx, rpc.ClusterClient(e.To(t, m)), api.JobsRequest{})
+			r, err := e2e.AppRecords(ctx, rpc.ClusterClient(e.To(t, m)), api.JobsRequest{})
 			cancel()
 			if err != nil {
 				return err.Error()

@@ -40,12 +40,12 @@ func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 
 	c.Run(t, "wait", first).WantCode(t, 0)
 	for _, tc := range []struct{ args, want []string }{
-		{[]string{"app", first}, []string{"evicted", "3 of 3", "core-seconds", "(worker-"}},
+		{[]string{"job", "show", first, "-o", "wide"}, []string{"evicted", "3 of 3", "core-seconds", "(worker-"}},
 		{[]string{"logs", first}, []string{"out-0", "out-1", "out-2"}},
 		{[]string{"logs", "-f", first}, []string{"out-0", "out-1", "out-2"}},
-		{[]string{"history", "--name", "first"}, []string{first, "FINISHED"}},
-		{[]string{"drain", "worker-1"}, []string{c.Workers[0].ID}},
-		{[]string{"operator", "raft", "list"}, []string{"master-1\n", "master-2\n", "master-3\n"}},
+		{[]string{"job", "list", "--all", "--name", "first"}, []string{first, "FINISHED"}},
+		{[]string{"worker", "drain", "worker-1"}, []string{c.Workers[0].ID}},
+		{[]string{"operator", "raft", "list"}, []string{" master-1 ", " master-2 ", " master-3 "}},
 	} {
 		out := c.Run(t, tc.args...).WantCode(t, 0).Stdout
 		for _, want := range tc.want {

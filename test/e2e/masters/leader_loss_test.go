@@ -51,9 +51,9 @@ func TestStandby_ServesAllCommands(t *testing.T) {
 	}
 	app := c.Via(t, standby, "submit", "--service", "--", "sleep", "600").WantCode(t, 0).App(t)
 	for _, args := range [][]string{
-		{"apps"},
-		{"app", string(app)},
-		{"workers"},
+		{"job", "list"},
+		{"job", "show", string(app)},
+		{"worker", "list"},
 		{"settings", "get"},
 		{"settings", "set", "default_cores=0"},
 		{"logs", string(app)},
@@ -105,8 +105,8 @@ func TestLeaderLoss_StatusIsMarkedStale(t *testing.T) {
 	r := c.Run(t, "status", "-o", "json").WantCode(t, 3).WantStderr(t, "no leader for")
 	var v api.ClusterView
 	r.Decode(t, &v)
-	if len(v.Apps) != 1 || v.Apps[0].ID != app || len(v.Workers) != 1 {
-		t.Errorf("the stale view has applications %+v and %d workers", v.Apps, len(v.Workers))
+	if len(v.Jobs) != 1 || v.Jobs[0].ID != app || len(v.Workers) != 1 {
+		t.Errorf("the stale view has applications %+v and %d workers", v.Jobs, len(v.Workers))
 	}
 	age := v.Staleness.LeaderlessFor
 	if age <= 0 {

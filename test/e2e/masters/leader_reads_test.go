@@ -79,7 +79,7 @@ func readsFresh(t *testing.T, e *e2e.Monitor, app string, masters ...*e2e.Node) 
 				deadline := time.Now().Add(e2e.SettleWithin)
 				for responded := 0; responded < each; {
 					ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-					v, err := svc.Job(ctx, api.JobRequest{ID: app, Strong: true})
+					v, err := svc.Job(ctx, api.JobRequest{ID: app, Strong: true, RecordOnly: true})
 					cancel()
 					switch {
 					case err == nil && !v.Terminal:

@@ -78,15 +78,15 @@ func TestRegister_ExactlyOnceAcrossFailover(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if v.ActiveApps != clients || v.EndedApps != 0 {
-			t.Errorf("%s holds %d live and %d ended applications, want %d and none", m.Name, v.ActiveApps, v.EndedApps, clients)
+		if v.ActiveJobs != clients || v.EndedJobs != 0 {
+			t.Errorf("%s holds %d live and %d ended applications, want %d and none", m.Name, v.ActiveJobs, v.EndedJobs, clients)
 		}
-		var list struct{ Apps []api.JobView }
-		c.Via(t, m, "apps", "-o", "json").WantCode(t, 0).Decode(t, &list)
-		if len(list.Apps) != clients {
-			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Apps), clients)
+		var list api.JobsResponse
+		c.Via(t, m, "job", "list", "-o", "json").WantCode(t, 0).Decode(t, &list)
+		if len(list.Jobs) != clients {
+			t.Errorf("%s lists %d applications, want %d", m.Name, len(list.Jobs), clients)
 		}
-		for _, a := range list.Apps {
+		for _, a := range list.Jobs {
 			if nameOf[a.ID] != a.Name {
 				t.Errorf("%s: %s belongs to %q but was returned to %q", m.Name, a.ID, a.Name, nameOf[a.ID])
 			}
@@ -134,7 +134,7 @@ func TestRegister_RequestIDIsIdempotent(t *testing.T) {
 		t.Errorf("the applications are %v, want one", apps)
 	}
 	c.SameState(t)
-	r, err := c.Client.Jobs(ctx, api.JobsRequest{Ended: true})
+	r, err := c.Client.Jobs(ctx, api.JobsRequest{All: true})
 	if err != nil || len(r.Jobs) != 1 {
 		t.Errorf("%d applications, error %v, want one", len(r.Jobs), err)
 	}

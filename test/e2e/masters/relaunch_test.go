@@ -27,7 +27,7 @@ func TestDriver_RelaunchGetsAllMasters(t *testing.T) {
 		WantCode(t, 0).App(t)
 	// work finds the application that the driver registered.
 	work := func(not model.JobID) (found model.JobID) {
-		for _, a := range c.Status(t).Apps {
+		for _, a := range c.Status(t).Jobs {
 			if a.Name == "work" && a.ID != not && a.Running > 0 {
 				found = a.ID
 			}

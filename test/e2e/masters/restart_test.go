@@ -165,7 +165,7 @@ func TestRestart_RandomCrashes(t *testing.T) {
 	c.SameState(t)
 	actx, stop := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer stop()
-	r, err := c.Client.Jobs(actx, api.JobsRequest{Ended: true})
+	r, err := c.Client.Jobs(actx, api.JobsRequest{All: true})
 	if err != nil {
 		t.Fatal(err)
 	}

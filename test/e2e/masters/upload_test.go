@@ -26,7 +26,8 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 2})
 	path, digest := randomFile(t, uploadBytes)
-	submit := c.Start(t, "driver", "submit", "--supervise", "--memory", "256m", "--file", path, "--", "sh", "-c", "sha256sum app.jar; exec sleep 600")
+	submit := c.Start(t, "submit", "--deploy-mode", "cluster", "--supervise", "--memory", "256m", "--file", path,
+		"--", "sh", "-c", "sha256sum app.jar; exec sleep 600")
 	// The client's ru_maxrss would start at this process's own peak, which it inherits through vfork.
 	var clientKiB int64
 	e2e.Eventually(t, e2e.CommandTimeout, "the client exits", func() string {

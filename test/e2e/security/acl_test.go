@@ -30,7 +30,7 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	others := c.As(t, olga, "submit", "--service", "--detach", "--name", "others", "--", "sleep", "1000").WantCode(t, 0).App(t)
 	own := c.As(t, sam, "submit", "--service", "--detach", "--name", "own", "--", "sleep", "1000").WantCode(t, 0).App(t)
 	c.As(t, vera, "status").WantCode(t, 0)
-	c.As(t, vera, "app", string(own)).WantCode(t, 0)
+	c.As(t, vera, "job", "show", string(own)).WantCode(t, 0)
 
 	want := []string{
 		"olga: submit job " + string(others) + ": ok",
@@ -44,12 +44,12 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	refused(vera, "vera", "kill job "+string(own), "kill", string(own))
 	refused(vera, "vera", "submit job ", "submit", "--", "true")
 	refused(vera, "vera", "set settings ", "settings", "set", "default_cores=3")
-	refused(vera, "vera", "audit ", "audit")
+	refused(vera, "vera", "audit ", "operator", "audit")
 	refused(sam, "sam", "kill job "+string(others), "kill", string(others))
 	refused(sam, "sam", "set settings ", "settings", "set", "default_cores=3")
 	refused(sam, "sam", "transfer leadership ", "operator", "raft", "transfer")
-	refused(sam, "sam", "tokens ", "token", "list")
-	refused(sam, "sam", "create token sam", "token", "create", "--role", "operator", "--name", "sam")
+	refused(sam, "sam", "tokens ", "operator", "token", "list")
+	refused(sam, "sam", "create token sam", "operator", "token", "create", "--role", "operator", "--user", "sam")
 
 	// A worker certificate grants no user access.
 	dir, _ := c.Issue(t, tlsconf.RoleWorker, "eve")
@@ -62,7 +62,7 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	}
 	// A standby may not have applied the new token yet.
 	e2e.Eventually(t, e2e.SettleWithin, "the new token is listed", func() string {
-		c.Run(t, "token", "list", "-o", "json").WantCode(t, 0).Decode(t, &tokens)
+		c.Run(t, "operator", "token", "list", "-o", "json").WantCode(t, 0).Decode(t, &tokens)
 		if !slices.ContainsFunc(tokens.Tokens, func(v api.TokenView) bool { return v.Name == "gone" }) {
 			return fmt.Sprintf("%d tokens are listed", len(tokens.Tokens))
 		}
@@ -70,7 +70,7 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	})
 	for _, tok := range tokens.Tokens {
 		if tok.Name == "gone" {
-			c.Run(t, "token", "revoke", string(tok.ID)).WantCode(t, 0)
+			c.Run(t, "operator", "token", "revoke", string(tok.ID)).WantCode(t, 0)
 			want = append(want, principalOf(t, c)+": revoke operator token of gone "+string(tok.ID)+": ok")
 		}
 	}
@@ -97,13 +97,13 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	e2e.Eventually(t, e2e.SettleWithin, "the restarted master's audit log is complete",
 		func() string { return e2e.MissingAudit(c.AuditLog(t, back), want) })
 
-	for _, l := range c.AuditLog(t, back, "--principal", "sam") {
+	for _, l := range c.AuditLog(t, back, "--user", "sam") {
 		if l.Principal != "sam" || l.From != "127.0.0.1" || !strings.HasPrefix(l.Credential, "token-") {
-			t.Errorf("--principal sam shows %+v", l)
+			t.Errorf("--user sam shows %+v", l)
 		}
 	}
-	if lines := c.AuditLog(t, back, "--app", string(others)); e2e.MissingAudit(lines, []string{want[0], want[6]}) != "" {
-		t.Errorf("--app shows %+v", lines)
+	if lines := c.AuditLog(t, back, "--job", string(others)); e2e.MissingAudit(lines, []string{want[0], want[6]}) != "" {
+		t.Errorf("--job shows %+v", lines)
 	}
 	c.As(t, olga, "kill", string(others)).WantCode(t, 0)
 }
@@ -149,8 +149,8 @@ func TestACL_BootstrapToken(t *testing.T) {
 	for _, args := range [][]string{
 		{"status"},
 		{"submit", "--detach", "--", "true"},
-		{"token", "list"},
-		{"audit"},
+		{"operator", "token", "list"},
+		{"operator", "audit"},
 		{"settings", "set", "default_cores=1"},
 	} {
 		e2e.StartHearth(t, env, "", args...).Wait(t).WantCode(t, e2e.RefusedCode).WantStderr(t, "HEARTH_TOKEN_FILE")
@@ -208,7 +208,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 		texts["an error about targets"] = err.Error()
 	}
 	// A cluster-mode driver adds its secret and the key derived from it.
-	r := c.Run(t, "driver", "submit", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
+	r := c.Run(t, "submit", "--deploy-mode", "cluster", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
 	clusterMode := c.AwaitAttempt(t, strings.TrimSpace(r.Stdout), 1)
 	_, file = e2e.ProcessCredentials(t, clusterMode.PID, t.TempDir())
 	secrets["secret of a driver"] = strings.TrimSpace(e2e.ReadText(t, file))
@@ -223,12 +223,12 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 	}
 	for _, args := range [][]string{
 		{"status", "-o", "json"},
-		{"apps", "--all", "-o", "json"},
-		{"app", string(app), "-o", "json"},
-		{"workers", "-o", "json"},
-		{"driver", "status", strings.TrimSpace(r.Stdout), "-o", "json"},
-		{"audit", "--lines", "0", "-o", "json"},
-		{"token", "list", "-o", "json"},
+		{"job", "list", "--all", "-o", "json"},
+		{"job", "show", string(app), "-o", "json"},
+		{"worker", "list", "-o", "json"},
+		{"job", "show", strings.TrimSpace(r.Stdout), "-o", "json"},
+		{"operator", "audit", "--limit", "0", "-o", "json"},
+		{"operator", "token", "list", "-o", "json"},
 		{"settings", "get", "-o", "json"},
 		{"operator", "raft", "list", "-o", "json"},
 		{"operator", "gossip", "members", "-o", "json"},
@@ -238,8 +238,8 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 	}
 	for _, n := range c.Nodes() {
 		for _, path := range []string{
-			"/", "/json", "/metrics", "/healthz", "/readyz", "/v1/cluster", "/v1/apps",
-			"/v1/workers", "/v1/apps/" + string(app),
+			"/", "/json", "/metrics", "/healthz", "/readyz", "/v1/cluster", "/v1/jobs",
+			"/v1/workers", "/v1/jobs/" + string(app),
 		} {
 			if text, there := bodyOf(t, c, n, path); there {
 				texts[n.Name+path] = text

@@ -18,7 +18,7 @@ func TestAlarm_WorkerWithSharedAccount(t *testing.T) {
 	await := func(want bool) {
 		t.Helper()
 		e2e.Eventually(t, e2e.SettleWithin, fmt.Sprint("the alarm is active: ", want), func() string {
-			if out := c.Run(t, "status").WantCode(t, 0).Stdout; strings.Contains(out, api.SharedAccountAdvice) != want {
+			if out := c.Run(t, "status", "-o", "wide").WantCode(t, 0).Stdout; strings.Contains(out, api.SharedAccountAdvice) != want {
 				return out
 			}
 			return ""

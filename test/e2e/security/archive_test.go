@@ -27,7 +27,7 @@ func outliveMachines(t *testing.T, c *e2e.Cluster, beforeDrain func()) {
 	app := c.As(t, ann, "submit", "--", "sh", "-c", "seq 200000; echo complaint >&2").App(t)
 	c.AwaitEnded(t, app, e2e.CommandTimeout)
 	beforeDrain()
-	c.Run(t, "drain", "--wait", "--timeout", "1m", c.Workers[0].ID).WantCode(t, 0)
+	c.Run(t, "worker", "drain", "--wait", "--timeout", "1m", c.Workers[0].ID).WantCode(t, 0)
 	e2e.KillMasters(t, []*e2e.Node{c.Workers[0], c.Leader(t)})
 	c.Leader(t)
 	if got := c.As(t, ann, "logs", string(app)).WantCode(t, 0).WantStderr(t, "complaint").Stdout; got != e2e.Numbers(200000) {
@@ -103,7 +103,7 @@ func TestArchive_SeaweedFS(t *testing.T) {
 	useKey := func(secret string) {
 		t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
 		for _, m := range c.Masters {
-			c.RestartWith(t, m, "--archive-store", "s3://logs/prod", "--archive-s3-endpoint", s3.EndpointURL().String())
+			c.RestartWith(t, m, e2e.Key("archive.store", "s3://logs/prod"), e2e.Key("archive.s3_endpoint", s3.EndpointURL().String()))
 		}
 		c.RefreshClient(t)
 	}
@@ -115,7 +115,7 @@ func TestArchive_SeaweedFS(t *testing.T) {
 			}
 			return ""
 		})
-		c.Run(t, "drain", "--wait", "--timeout", "5s", c.Workers[0].ID).WantStderr(t, "not yet complete", "not archived")
+		c.Run(t, "worker", "drain", "--wait", "--timeout", "5s", c.Workers[0].ID).WantStderr(t, "not yet complete", "not archived")
 		useKey("right")
 	})
 	e2e.Eventually(t, time.Minute, "the expired log is deleted", func() string {

@@ -30,7 +30,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 2, Cores: 4})
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
 
-	r := c.As(t, ann, "driver", "submit", "--wait", "--memory", "64m", "--artifact", "file://"+e2e.Binary+"#name=hearth", "--",
+	r := c.As(t, ann, "submit", "--deploy-mode", "cluster", "--wait", "--memory", "64m", "--artifact", "file://"+e2e.Binary+"#name=hearth", "--",
 		"./hearth", "run", "--private-dir", "--keep-order", "echo task {}", ":::", "1", "2").WantCode(t, 0)
 	id := strings.TrimSpace(r.Stdout)
 	if out := c.Run(t, "logs", "--stdout", id).WantCode(t, 0).Stdout; !strings.Contains(out, "task 1\ntask 2\n") {
@@ -49,7 +49,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 		t.Error("no audit event for attempt 1 registering an application as ann")
 	}
 
-	r = c.As(t, ann, "driver", "submit", "--supervise", "--memory", "64m", "--artifact", "file://"+e2e.Binary+"#name=hearth", "--",
+	r = c.As(t, ann, "submit", "--deploy-mode", "cluster", "--supervise", "--memory", "64m", "--artifact", "file://"+e2e.Binary+"#name=hearth", "--",
 		"sh", "-c", "./hearth submit --service --private-dir --detach --name own -- sleep 600; sleep 600").WantCode(t, 0)
 	id = strings.TrimSpace(r.Stdout)
 	first := c.AwaitAttempt(t, id, 1)
@@ -76,14 +76,14 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := c.AwaitAttempt(t, id, 2)
-	for _, args := range [][]string{{"apps"}, {"submit", "--detach", "--", "true"}} {
+	for _, args := range [][]string{{"job", "list"}, {"submit", "--detach", "--", "true"}} {
 		if r := as(kept, args...).WantCode(t, e2e.RefusedCode); !strings.Contains(r.Stderr, "attempt 1 of driver "+id+" has ended") {
 			t.Errorf("%s with the first attempt's credential: %q", args[0], r.Stderr)
 		}
 	}
-	as(driverFiles(t, second.PID), "apps").WantCode(t, 0)
+	as(driverFiles(t, second.PID), "job", "list").WantCode(t, 0)
 	c.As(t, ann, "kill", id).WantCode(t, 0)
-	c.Run(t, "driver", "wait", id).WantCode(t, 130)
+	c.Run(t, "wait", id).WantCode(t, 130)
 }
 
 // Regression test: a driver kept the CA bundle from its launch and trusted no master after a CA
@@ -92,9 +92,9 @@ func TestClusterMode_CARotation(t *testing.T) {
 	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
-	id := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0).Stdout)
+	id := strings.TrimSpace(c.Run(t, "submit", "--deploy-mode", "cluster", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0).Stdout)
 	file := filepath.Join(driverFiles(t, c.AwaitAttempt(t, id, 1).PID), "ca.pem")
-	e2e.Hearth(t, "ca", "rotate", "start", localcluster.TLSDir(c.Dir, "authority")).WantCode(t, 0)
+	e2e.Hearth(t, "operator", "ca", "rotate", "start", localcluster.TLSDir(c.Dir, "authority")).WantCode(t, 0)
 	renew(t, c, time.Hour)
 	e2e.Eventually(t, 2*tlsconf.WatchInterval+e2e.SettleWithin, "the driver trusts both CAs", func() string {
 		text, err := os.ReadFile(file)
@@ -110,7 +110,7 @@ func TestClusterMode_CARotation(t *testing.T) {
 func awaitDriverApps(t *testing.T, c *e2e.Cluster, id string, apps int) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("%d applications of %s", apps, id), func() string {
-		list, err := c.Client.Jobs(t.Context(), api.JobsRequest{Ended: true})
+		list, err := e2e.AppRecords(t.Context(), c.Client, api.JobsRequest{All: true})
 		own := slices.DeleteFunc(list.Jobs, func(a api.JobView) bool { return string(a.Driver) != id })
 		if len(own) != apps {
 			v := c.Driver(t, id)

@@ -238,7 +238,7 @@ func TestEnableSecurity_RunAs(t *testing.T) {
 		h.On(t, h.Workers[n], h.Step(t, "run_as", 1))
 		h.AwaitWorker(t, h.Workers[n], model.WorkerAlive)
 	}
-	service := h.Status(t).Apps[0]
+	service := h.Status(t).Jobs[0]
 	for _, pid := range e2e.PIDs(h.AwaitRunning(t, service.ID, service.Target)) {
 		if info, err := os.Stat(fmt.Sprint("/proc/", pid)); err != nil || info.Sys().(*syscall.Stat_t).Uid == 0 {
 			t.Errorf("executor process %d runs as root or is gone: %v", pid, err)

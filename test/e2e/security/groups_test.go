@@ -20,10 +20,10 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	olga, bob := c.CreateToken(t, model.RoleOperator, "olga"), c.CreateToken(t, model.RoleSubmitter, "bob")
 	operator := func(line string) string { return c.As(t, olga, strings.Fields(line)...).WantCode(t, 0).Stdout }
 	operator("group add services etl")
-	operator("queues set prod --groups services")
+	operator("queue set prod --groups services")
 	operator("group add oncall bob")
 	operator("group grant oncall read --queue prod")
-	for command, want := range map[string]string{"group list": "queue:prod", "queues": "group:services"} {
+	for command, want := range map[string]string{"group list": "queue:prod", "queue list -o wide": "group:services"} {
 		if got := operator(command); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}

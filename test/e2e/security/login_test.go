@@ -29,8 +29,8 @@ func TestLogin_TokenAndCASufficeThroughStandby(t *testing.T) {
 		}
 	}
 	caFile := filepath.Join(localcluster.TLSDir(c.Dir, "client"), "ca.pem")
-	ann("apps", "--masters", standby, "--tls-ca-file", caFile).WantCode(t, e2e.RefusedCode).WantStderr(t, "requires an access token")
-	want("logged in", "login", "--masters", standby, "--ca-file", caFile, "--token-file", c.CreateToken(t, model.RoleSubmitter, "ann"))
+	ann("job", "list", "--masters", standby, "--tls-ca-file", caFile).WantCode(t, e2e.RefusedCode).WantStderr(t, "requires an access token")
+	want("logged in", "login", "--masters", standby, "--tls-ca-file", caFile, "--token-file", c.CreateToken(t, model.RoleSubmitter, "ann"))
 
 	input := filepath.Join(home, "input")
 	if err := os.WriteFile(input, make([]byte, 2<<20), 0o600); err != nil { // too large for a spec
@@ -38,9 +38,9 @@ func TestLogin_TokenAndCASufficeThroughStandby(t *testing.T) {
 	}
 	app := ann("submit", "--wait", "--private-dir", "--file", input, "--", "wc", "-c", "input").WantCode(t, 0).App(t)
 	want("2097152 input", "logs", string(app))
-	want(" ann ", "apps", "--all")
+	want(" ann ", "job", "list", "--all")
 	want("task 1", "run", "--private-dir", "echo task {}", ":::", "1")
 
 	want("logged out", "logout")
-	ann("apps", "--masters", standby).WantCode(t, e2e.RefusedCode).WantStderr(t, "hearth login")
+	ann("job", "list", "--masters", standby).WantCode(t, e2e.RefusedCode).WantStderr(t, "hearth login")
 }

@@ -69,8 +69,8 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		for _, id := range []string{failedApp, failedDriver} {
 			c.As(t, token, "logs", id).WantCode(t, e2e.RefusedCode).WantStderr(t, `only the owner ("ann"), operators and groups with a grant`)
 		}
-		if out := c.As(t, token, "driver", "status", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, "command     "+api.Hidden) {
-			t.Errorf("driver status does not tell %s that the command is hidden:\n%s", name, out)
+		if out := c.As(t, token, "job", "show", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, "command     "+api.Hidden) {
+			t.Errorf("job show does not tell %s that the command is hidden:\n%s", name, out)
 		}
 	}
 	// An application inherits the reason of its driver.
@@ -83,8 +83,8 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 	}
 	for _, token := range []string{ann, olga} {
 		c.As(t, token, "logs", failedApp).WantCode(t, 0).WantStderr(t, canary+"-argv", canary+"-env")
-		if out := c.As(t, token, "driver", "status", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, canary+"-argv") {
-			t.Errorf("driver status lacks the command:\n%s", out)
+		if out := c.As(t, token, "job", "show", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, canary+"-argv") {
+			t.Errorf("job show lacks the command:\n%s", out)
 		}
 	}
 	e2e.Eventually(t, e2e.SettleWithin, "the denial is audited", func() string {
@@ -96,8 +96,9 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		e2e.Eventually(t, e2e.SettleWithin, name+" sees the canaries", func() string {
 			seen := walkRoutes(t, c, standby, token, ids, false)
 			for _, endpoint := range []string{
-				"Cluster/Job", "Cluster/Jobs", "Cluster/WaitJob", "Cluster/ReadLog", "Cluster/History", "Explain/Why",
-				"/", "/apps", "/apps/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
+				"Cluster/Job", "Cluster/Jobs", "Cluster/WaitJob", "Cluster/ReadLog", "Explain/Why",
+				"/", "/jobs", "/jobs/{id}", "/json", "/v1/jobs", "/v1/jobs/{id}/why", "/v1/logs/{job}/{executor}/{stream}", restStatus,
+				"/jobs/{id}/search", "/logs/{job}/{executor}/{stream}/search",
 			} {
 				if !strings.Contains(seen[endpoint], canary) {
 					return fmt.Sprintf("none in %s: %s", endpoint, e2e.Clip(seen[endpoint]))
@@ -105,7 +106,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 			}
 			wantAbsent(t, name, seen, password)
 			if token == ann {
-				for _, endpoint := range []string{"/v1/apps/{id}/submission", "/apps/{id}", "/app/{$}"} {
+				for _, endpoint := range []string{"/v1/jobs/{id}/submission", "/jobs/{id}", "/app/{$}"} {
 					if !strings.Contains(seen[endpoint], unprinted) {
 						return fmt.Sprintf("no submission in %s: %s", endpoint, e2e.Clip(seen[endpoint]))
 					}
@@ -247,7 +248,7 @@ func sparkSecretOf(t *testing.T, c *e2e.Cluster, master *e2e.Node, tokenFile str
 func walkRoutes(t *testing.T, c *e2e.Cluster, master *e2e.Node, tokenFile string, ids []string, mutate bool) map[string]string {
 	t.Helper()
 	w := walker{t: t, bearer: "Bearer " + e2e.ReadToken(t, tokenFile).Reveal(), mutate: mutate, seen: map[string]string{}, sent: map[string]bool{}}
-	w.query = fmt.Sprintf("?ended=1&terminate=true&appId=%s&id=%s", ids[0], ids[1])
+	w.query = fmt.Sprintf("?all=1&terminate=true&appId=%s&id=%s", ids[0], ids[1])
 	conf := tlsconf.ForHost(c.Access.TLS, "127.0.0.1")
 	transport := &http.Transport{TLSClientConfig: conf}
 	defer transport.CloseIdleConnections()
@@ -339,13 +340,12 @@ func firstProcess(id string) int {
 // flagChoice returns the value of a request's Boolean field.
 type flagChoice func(protoreflect.Name) bool
 
-// flagChoices sets no Boolean, all of them, and all but one of those that select the views of a list.
+// flagChoices sets no Boolean, all of them, and all but the one that selects the view of a single record.
 func flagChoices() []flagChoice {
 	return []flagChoice{
 		func(protoreflect.Name) bool { return false },
 		func(protoreflect.Name) bool { return true },
-		func(name protoreflect.Name) bool { return name != "drivers" },
-		func(name protoreflect.Name) bool { return name != "merge" },
+		func(name protoreflect.Name) bool { return name != "record_only" },
 	}
 }
 
@@ -399,8 +399,14 @@ func (w *walker) fetch(transport *http.Transport, addr, route, id string) {
 	path := strings.NewReplacer("{$}", "", "{path...}", "", "{executor}", strconv.Itoa(firstProcess(id)),
 		"{stream}", "stderr", "{field}", "completeddrivers").Replace(route)
 	url := "https://" + addr + wildcard.ReplaceAllString(path, id)
-	if !strings.HasPrefix(route, "/v1/logs/") && route != "/v1/apps/{id}/kill" { // these reject unknown parameters
+	if !strings.HasPrefix(route, "/v1/logs/") && route != "/v1/jobs/{id}/kill" { // these reject unknown parameters
 		url += w.query
+	}
+	if route == "/jobs" {
+		url += "&state=all" // this page has no parameter all
+	}
+	if strings.HasSuffix(route, "/search") {
+		url += "&q=-env" // finds a canary, but the page's echo of the query is none
 	}
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if method == http.MethodPost && !w.mutate || !w.first(method, url) {

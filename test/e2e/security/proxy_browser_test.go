@@ -80,7 +80,7 @@ func (c proxyCluster) register(t *testing.T, user string, page http.HandlerFunc)
 	}
 	t.Cleanup(e2e.HoldDriverSession(t, cl, resp))
 	link = "/proxy/" + string(resp.Job) + "/"
-	if out := c.Run(t, "app", string(resp.Job)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, c.site+link) {
+	if out := c.Run(t, "job", "show", string(resp.Job)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, c.site+link) {
 		t.Errorf("want a link only to the proxy in:\n%s", out)
 	}
 	return link

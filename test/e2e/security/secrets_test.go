@@ -39,7 +39,7 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 		e2e.StartHearth(t, c.Env(c.MasterList, config.EnvTokenFile+"="+ann), value+"\n", "secret", "set", "db").Wait(t).WantCode(t, 0)
 	}
 	c.As(t, bob, "submit", "--secret", "DB=db", "true").WantStderr(t, "bob has no secret")
-	c.As(t, bob, "secret", "delete", "--user", "ann", "--all").WantStderr(t, "only their own")
+	c.As(t, bob, "secret", "delete", "--user", "ann", "db").WantStderr(t, "only their own")
 	if out := c.As(t, bob, "secret", "list").WantCode(t, 0).Stdout; strings.Contains(out, "ann") {
 		t.Errorf("bob lists ann's secrets:\n%s", out)
 	}
@@ -57,7 +57,7 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 	check := fmt.Sprintf(`printf %%s "$DB" | cmp - "$KEY" && sha256sum <"$KEY" | grep -q %x`, sha256.Sum256([]byte(secretValue)))
 	const flag = "--secret=DB=db,file:KEY=db"
 	c.As(t, ann, "run", flag, check+" # {}", ":::", "1").WantCode(t, 0)
-	c.As(t, ann, "driver", "submit", "--wait", flag, "--", "sh", "-c", check).WantCode(t, 0)
+	c.As(t, ann, "submit", "--deploy-mode", "cluster", "--wait", flag, "--", "sh", "-c", check).WantCode(t, 0)
 
 	// This job outlives a worker process, and then fails with the value on stderr.
 	gate := filepath.Join(t.TempDir(), "gate")
@@ -93,7 +93,7 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 		t.Error("the search cannot read the masters' state")
 	}
 
-	c.Run(t, "secret", "delete", "--user", "ann", "--all").WantCode(t, 0)
+	c.Run(t, "secret", "delete", "--user", "ann", "db").WantCode(t, 0)
 	c.As(t, ann, "submit", flag, "true").WantStderr(t, "ann has no secret")
 	e2e.Eventually(t, e2e.SettleWithin, "use is audited", func() string {
 		return e2e.MissingAudit(c.AuditLog(t, c.Masters[0]), []string{"ann: set secret ann/db: ok", "ann: use secret db " + string(app) + ": ok"})

@@ -98,8 +98,8 @@ func TestSparkMasters_AnySubsetRegistersOnce(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(v.Apps) != 0 || v.EndedApps != ended {
-				t.Fatalf("%s: %d active and %d ended applications, want 0 and %d", e2e.SparkURL(masters...), len(v.Apps), v.EndedApps, ended)
+			if len(v.Jobs) != 0 || v.EndedJobs != ended {
+				t.Fatalf("%s: %d active and %d ended applications, want 0 and %d", e2e.SparkURL(masters...), len(v.Jobs), v.EndedJobs, ended)
 			}
 		}
 		register(nil, true, standbys[0])

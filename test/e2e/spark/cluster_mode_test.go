@@ -124,9 +124,8 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		wantDriverOutput(t, c, id, sumResult)
 		p.AwaitLog(t, id+" is FINISHED")
 		p.Succeed(t)
-		var list struct{ Apps []api.JobView }
-		if c.Run(t, "apps", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list); len(list.Apps) != 1 {
-			t.Errorf("three masters created %d jobs, want 1", len(list.Apps))
+		if jobs := listJobs(t, c, "--all"); len(jobs) != 1 {
+			t.Errorf("three masters created %d jobs, want 1", len(jobs))
 		}
 
 		// This application never gets an executor. Its driver outlives the only master it was given.
@@ -178,7 +177,7 @@ func TestSparkClusterMode_REST(t *testing.T) {
 		if got := rest.call(t, "GET status/"+id, nil, http.StatusOK); got.DriverState != "FAILED" || !strings.Contains(got.Message, "Missing") {
 			t.Errorf("got %+v, want FAILED with the name of the missing class", got)
 		}
-		if got := c.Run(t, "why", id).Stdout; !strings.Contains(got, "correct --class") || !strings.Contains(got, "FIRST_FAILURE  the driver on") {
+		if got := whyText(t, c, id); !strings.Contains(got, "correct --class") || !strings.Contains(got, "FIRST_FAILURE the driver on") {
 			t.Errorf("got %s, want the driver's host and the flag to correct", got)
 		}
 
@@ -220,23 +219,22 @@ sys.exit(3)
 			"--driver-java-options", e2e.QuickJIT, "--conf", "spark.executor.extraJavaOptions="+e2e.QuickJIT, "--conf", "spark.ui.enabled=false",
 			app, "10").WantCode(t, 0).Stdout)
 		awaitSparkDriver(t, c, id, "exits", func(v api.DriverView) bool { return v.Terminal })
-		c.Run(t, "driver", "wait", id).WantCode(t, 3)
+		c.Run(t, "wait", id).WantCode(t, 3)
 		if got, want := c.Run(t, "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
 			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)
 		}
-		var history api.HistoryView
-		c.Run(t, "history", "-o", "json").WantCode(t, 0).Decode(t, &history)
-		if len(history.Records) != 1 || len(history.Records[0].Apps) != 1 {
-			t.Fatalf("got history %+v, want one job with one application", history.Records)
+		jobs := listJobs(t, c, "--all")
+		if len(jobs) != 1 || len(jobs[0].ClusterDriver.Apps) != 1 {
+			t.Fatalf("got %+v, want one job with one application", jobs)
 		}
-		job := history.Records[0]
-		if job.State != string(model.JobFailed) || job.ExitCode != 3 {
+		job := jobs[0]
+		if job.State != model.JobFailed || job.ExitCode != 3 {
 			t.Errorf("%s is %s with exit code %d, want FAILED with 3", job.ID, job.State, job.ExitCode)
 		}
-		if a := c.WantEnded(t, job.Apps[0], model.JobFailed); a.ExitCode != 3 {
+		if a := c.WantEnded(t, job.ClusterDriver.Apps[0], model.JobFailed); a.ExitCode != 3 {
 			t.Errorf("%s has exit code %d, want 3", a.ID, a.ExitCode)
 		}
-		c.Run(t, "wait", string(job.Apps[0])).WantCode(t, 3)
+		c.Run(t, "wait", string(job.ClusterDriver.Apps[0])).WantCode(t, 3)
 	})
 }
 
@@ -263,7 +261,7 @@ time.sleep(600)
 			t.Fatal(err)
 		}
 		c.WantEnded(t, app, model.JobKilled)
-		c.Run(t, "driver", "wait", id).WantCode(t, 130)
+		c.Run(t, "wait", id).WantCode(t, 130)
 		if got := c.Run(t, "logs", id).Stdout; !strings.Contains(got, "hook completed") {
 			t.Errorf("the driver printed %q, want the end of its shutdown hook", e2e.Clip(got))
 		}
@@ -299,7 +297,7 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		s.Start(t, nil, "spark-submit", "--master", e2e.SparkURL(m), "--kill", id).AwaitLog(t, "Kill request for "+id)
 		s.Start(t, nil, "spark-submit", "--master", e2e.SparkURL(m), "--status", id).AwaitLog(t, `"driverState" : "KILLED"`)
 		key := strings.TrimPrefix(id, public+"-")
-		for _, args := range [][]string{{"apps", "--all"}, {"app", id}, {"history"}, {"audit"}, {"driver", "status", id}, {"kill", id}, {"why", id}} {
+		for _, args := range [][]string{{"job", "list", "--all"}, {"job", "show", id}, {"operator", "audit"}, {"kill", id}, {"why", id}} {
 			if out := c.Run(t, append(args, "-o", "json")...).WantCode(t, 0).Stdout; strings.Contains(out, key) {
 				t.Errorf("hearth %s shows the secret part of %s:\n%s", args, id, out)
 			}
@@ -338,7 +336,7 @@ print(sc.applicationId, sc._jvm.java.lang.Runtime.getRuntime().maxMemory() <= 51
 			t.Errorf("the driver reserves %q, want 512m and 1g", got)
 		}
 		app := strings.Fields(c.Run(t, "logs", id).Stdout)[0]
-		if got := c.Run(t, "app", app).Stdout; !strings.Contains(got, "12g heap + 6g memoryOverhead") {
+		if got := c.Run(t, "job", "show", app).Stdout; !strings.Contains(got, "12g heap + 6g memoryOverhead") {
 			t.Errorf("got %s, want executors with 12g and 6g", got)
 		}
 	})

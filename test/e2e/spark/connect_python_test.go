@@ -33,8 +33,9 @@ func TestSparkConnect_StartWithPrivateIndex(t *testing.T) {
 		conf, uv, key := quickServers(t), e2e.UV(t), filepath.Join(t.TempDir(), "key")
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 		e2e.Hearth(t, "operator", "secrets", "keygen", key).WantCode(t, 0)
-		c, url := newConnectCluster(t, s, conf, "--secrets-key-file", key)
-		worker := c.RestartWith(t, c.Workers[0], "--uv", uv, "--shared-secrets", "--spark-class-sharing")
+		c, url := newConnectCluster(t, s, conf, e2e.Key("secrets.key_file", key))
+		worker := c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", uv),
+			e2e.Key("worker.shared_secrets", "true"), e2e.Key("spark.class_sharing", "true"))
 		e2e.Eventually(t, e2e.SparkWithin, "PySpark is compiled", func() string {
 			if !strings.Contains(e2e.ReadText(t, filepath.Join(c.Dir, worker.Name+".log")), "bytecode cache is ready") {
 				return "not yet"

@@ -43,9 +43,9 @@ func (r *rig) withConnect(t *testing.T, conf e2e.SparkConf) *rig {
 	r.client.write(t, "/etc/hosts", names)
 	r.client.shell(t, "root", "useradd -m -U -K HOME_MODE=0700 "+bob)
 	for _, user := range []string{ann, bob} {
-		r.operate(t, "token", "create", "--role", "submitter", "--name", user, "--out", user)
+		r.operate(t, "operator", "token", "create", "--role", "submitter", "--user", user, "--out", user)
 		r.client.shell(t, "root", fmt.Sprintf("cd /home; install -m 600 -o %s admin/%[1]s %[1]s/token; install -m 644 admin/tls/ca.pem %[1]s", user))
-		r.client.shell(t, user, "hearth login --ca-file ca.pem --token-file token --masters "+addrs(r.hosts, "7070"))
+		r.client.shell(t, user, "hearth login --tls-ca-file ca.pem --token-file token --masters "+addrs(r.hosts, "7070"))
 	}
 	return r
 }
@@ -116,7 +116,7 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 		conf["spark.driver.memory"], conf["spark.executor.memory"] = "640m", "640m" // 1g with the overhead
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}, smallWorkers: true}).withConnect(t, conf)
 		r.operate(t, "settings", "set", "preempt_after=1s", "preempt_grace=1s")
-		r.operate(t, "drain", "host1", "host2")
+		r.operate(t, "worker", "drain", "host1", "host2")
 		// Bob has the client's default keepalive.
 		a, b := r.connectClient(t, ann, ";grpc_keepalive_time_ms=10000;grpc_keepalive_timeout_ms=5000"), r.connectClient(t, bob, "")
 
@@ -163,7 +163,7 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 func wantOneExecutorEach(t *testing.T, r *rig) {
 	t.Helper()
 	cores := map[string]int{}
-	for _, app := range r.apps(t) {
+	for _, app := range r.jobs(t) {
 		cores[app.User] += app.Cores
 		if d := app.ClusterDriver; d != nil && d.State == driverstate.Running {
 			cores[app.User] -= d.Cores
@@ -211,13 +211,13 @@ func (r *rig) connectServer(t *testing.T) api.DriverView {
 func TestSparkDeployment_ConnectDrain(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newConnectRig(t, s, quickServers(t))
-		r.operate(t, "drain", "host1", "host2")
+		r.operate(t, "worker", "drain", "host1", "host2")
 		client, gate := r.connectClient(t, ann, ""), r.tempDir(t)
 		client.Send(t, fmt.Sprintf(gatedQuery, gate))
 		awaitTasks(t, gate, 1)
 		old := r.connectServer(t)
-		r.operate(t, "undrain", "host1", "host2")
-		r.operate(t, "drain", "--deadline", "1h", "host3")
+		r.operate(t, "worker", "undrain", "host1", "host2")
+		r.operate(t, "worker", "drain", "--deadline", "1h", "host3")
 		<-time.After(8 * time.Second) // an idle server would have left
 		openGate(t, gate, client)
 		r.awaitWorker(t, r.hosts[2], model.WorkerDrained)
@@ -278,7 +278,7 @@ func TestSparkTools_Jupyter(t *testing.T) {
 			t.Errorf("the notebook has no table of sums:\n%s", got)
 		}
 
-		r.operate(t, "queues", "set", "research")
+		r.operate(t, "queue", "set", "research")
 		run(e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Manage your server", "sh")[0])
 		var list api.ConnectServersView
 		if r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list); len(list.Servers) != 1 || len(list.Servers[0].Properties) != 3 {

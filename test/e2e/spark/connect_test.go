@@ -20,6 +20,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
@@ -61,7 +62,7 @@ func newConnectClusterOf(t *testing.T, cores int, s e2e.SparkInstall, conf e2e.S
 		t.Fatal(err)
 	}
 	_, port, _ := strings.Cut(c.Masters[0].SparkConnect, ":")
-	m := c.RestartWith(t, c.Masters[0], append(flags, "--spark-connect-port", port, "--spark-connect-properties-file", file)...)
+	m := c.RestartWith(t, c.Masters[0], append(flags, "--spark-connect-port", port, e2e.Key("spark.connect_properties_file", file))...)
 	c.AwaitWorker(t, c.Workers[0], model.WorkerAlive)
 	return c, "sc://" + m.SparkConnect
 }
@@ -89,7 +90,7 @@ func awaitIdleStop(t *testing.T, c *e2e.Cluster, last func()) {
 
 func TestSparkConnect_StopsOnlyWhenIdle(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		c, url := newConnectCluster(t, s, quickServers(t), "--spark-connect-idle-timeout", "5s")
+		c, url := newConnectCluster(t, s, quickServers(t), e2e.Key("spark.connect_idle_timeout", "5s"))
 		client, gate := s.StartConnectClient(t, url+"/;user_id=ann"), t.TempDir()
 		client.Send(t, fmt.Sprintf(gatedQuery, gate))
 		awaitTasks(t, gate, 1)
@@ -115,7 +116,7 @@ func TestSparkConnect_StreamingKeepsServerAndSession(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		conf := quickServers(t)
 		conf["spark.connect.session.manager.defaultSessionTimeout"], conf["spark.connect.session.manager.maintenanceInterval"] = "45s", "1s"
-		c, url := newConnectCluster(t, s, conf, "--spark-connect-idle-timeout", "15s")
+		c, url := newConnectCluster(t, s, conf, e2e.Key("spark.connect_idle_timeout", "15s"))
 		client := s.StartConnectClient(t, url+"/;user_id=ann")
 		// The function connects to Spark's own listener.
 		client.Want(t, fmt.Sprintf(`seen = %q
@@ -217,12 +218,12 @@ func TestSparkConnect_ReportsMissingExecutor(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		conf := quickServers(t)
 		conf["spark.executor.cores"], conf["spark.cores.max"] = "2", "2"
-		c, url := newConnectCluster(t, s, conf, "--spark-connect-idle-timeout", "5s", "--spark-connect-start-timeout", "45s")
+		c, url := newConnectCluster(t, s, conf, e2e.Key("spark.connect_idle_timeout", "5s"), "HEARTH_TEST_SPARK_CONNECT_START_TIMEOUT=45s")
 		c.Run(t, "settings", "set", "user_cores=2").WantCode(t, 0)
 		wantTraceback(t, s.StartConnectClient(t, url+"/;user_id=ann"), smallQuery, "user_cores")
 		awaitIdleStop(t, c, func() {})
-		if out := c.Run(t, "apps", "--all").WantCode(t, 0).Stdout; strings.Count(out, "\ndriver-") != 1 {
-			t.Errorf("want one server, got:\n%s", out)
+		if jobs := listJobs(t, c, "--all"); len(jobs) != 1 {
+			t.Errorf("got %+v, want one server", jobs)
 		}
 	})
 }
@@ -236,8 +237,12 @@ func TestSparkConnect_InterruptsQueryWithoutInitialExecutors(t *testing.T) {
 		client := s.StartConnectClient(t, url)
 		client.Eval(t, "import threading; threading.Thread(target=spark.range(9).count, daemon=True).start()")
 		e2e.Eventually(t, e2e.SparkWithin, "the query waits for an executor", func() string {
-			if out := c.Run(t, "queue").Stdout; !strings.Contains(out, "USER_CAP") {
-				return "the queue is " + out
+			jobs := listJobs(t, c, "--state", "waiting")
+			if len(jobs) == 0 {
+				return "no job waits"
+			}
+			if wait := jobs[0].Wait; wait == nil || wait.Code != api.WhyUserCap {
+				return fmt.Sprintf("the server waits for %+v", wait)
 			}
 			return ""
 		})
@@ -252,7 +257,7 @@ func TestSparkConnect_ReportsStalledStart(t *testing.T) {
 		conf["spark.dynamicAllocation.enabled"], conf["spark.cores.max"] = "false", "100"
 		conf["spark.scheduler.minRegisteredResourcesRatio"] = "1"
 		conf["spark.scheduler.maxRegisteredResourcesWaitingTime"] = "1h"
-		_, url := newConnectClusterOf(t, 2, s, conf, "--spark-connect-start-timeout", "3s")
+		_, url := newConnectClusterOf(t, 2, s, conf, "HEARTH_TEST_SPARK_CONNECT_START_TIMEOUT=3s")
 		client := s.StartConnectClient(t, url)
 		e2e.Eventually(t, 3*time.Minute, "the server itself reports the timeout", func() string {
 			client.Send(t, `spark.version`)
@@ -320,10 +325,10 @@ func TestSparkConnect_OnlyItsTabQuotesRequests(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		conf := quickServers(t)
 		conf["spark.ui.enabled"], conf["spark.redaction.string.regex"] = "true", "own-pattern"
-		c, url := newConnectCluster(t, s, conf, "--spark-reverse-proxy")
+		c, url := newConnectCluster(t, s, conf, e2e.Key("spark.reverse_proxy", "true"))
 		client := s.StartConnectClient(t, url)
 		client.Eval(t, `spark.range(1).write.format("noop").mode("append").options(password="sesame", a="own-pattern").save()`)
-		app := regexp.MustCompile(`app-\d+-\d+`).FindString(c.Run(t, "apps", "-o", "json").Stdout)
+		app := string(listJobs(t, c)[0].ClusterDriver.Apps[0])
 		ui, rest := "/proxy/"+app, "/api/v1/applications/"+app
 		e2e.Eventually(t, e2e.SparkWithin, "the UI shows the request and its stage", func() string {
 			stages := c.Masters[0].Page(t, ui+rest+"/stages")
@@ -347,7 +352,7 @@ func TestSparkConnect_LaterQueryReportsMissingExecutor(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		conf := quickServers(t)
 		conf["spark.dynamicAllocation.initialExecutors"], conf["spark.executor.cores"] = "0", "1"
-		c, url := newConnectCluster(t, s, conf, "--spark-connect-start-timeout", "45s")
+		c, url := newConnectCluster(t, s, conf, "HEARTH_TEST_SPARK_CONNECT_START_TIMEOUT=45s")
 		client := s.StartConnectClient(t, url)
 		client.Eval(t, `spark.range(3).createTempView("kept")`)
 		c.Run(t, "settings", "set", "user_cores=1").WantCode(t, 0)

@@ -17,7 +17,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		conf := quickServers(t)
 		conf["spark.executor.cores"] = "1"
 		conf["spark.dynamicAllocation.maxExecutors"] = "1" // or a slow query would claim a second one
-		c, url := newConnectClusterOf(t, 3, s, conf, "--spark-connect-yield-after", "10s")
+		c, url := newConnectClusterOf(t, 3, s, conf, e2e.Key("spark.connect_yield_after", "10s"))
 		c.Run(t, "settings", "set", "queue.urgent.priority=10").WantCode(t, 0)
 		servers := map[string]string{}
 		wantServers := func(want string) {
@@ -43,7 +43,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		cat := s.StartConnectClient(t, url+"/;user_id=cat")
 		cat.Eval(t, `query = spark.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="1000 days").start()`)
 		wantServers("bob cat")
-		if out := c.Run(t, "why", servers["ann"]).Stdout; !strings.Contains(out, "it was idle, and yielded to "+servers["cat"]) {
+		if out := whyText(t, c, servers["ann"]); !strings.Contains(out, "it was idle, and yielded to "+servers["cat"]) {
 			t.Errorf("Ann's server does not say why it stopped:\n%s", out)
 		}
 
@@ -58,7 +58,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		wantServers("cat")
 		cat.Eval(t, "query.stop()")
 		e2e.Eventually(t, e2e.SparkWithin, "the job learns what will yield", func() string {
-			if out := c.Run(t, "why", job).Stdout; !strings.Contains(out, "will yield in") {
+			if out := whyText(t, c, job); !strings.Contains(out, "will yield in") {
 				return "got " + out
 			}
 			return ""

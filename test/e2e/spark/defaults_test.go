@@ -38,7 +38,7 @@ func wantNoExecutorLost(t *testing.T, c *e2e.Cluster) api.JobView {
 		t.Fatalf("got %+v, want one application", list.Jobs)
 	}
 	app := c.Describe(t, list.Jobs[0].ID)
-	t.Log(c.Run(t, "app", string(app.ID)).Stdout)
+	t.Log(c.Run(t, "job", "show", string(app.ID), "-o", "wide").Stdout)
 	for _, e := range app.Executors {
 		if e.State == model.ExecutorFailed || e.State == model.ExecutorLost {
 			t.Errorf("executor %d is %s: %s", e.ID, e.State, e.Reason)

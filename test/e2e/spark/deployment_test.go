@@ -267,7 +267,7 @@ func (x *trial) onlyApp(t *testing.T) model.JobID {
 	t.Helper()
 	var apps []api.JobView
 	x.await(t, "a master lists the application", func() string { // a standby may lag
-		if apps = x.apps(t); len(apps) == 0 {
+		if apps = x.jobs(t); len(apps) == 0 {
 			return "there is none"
 		}
 		return ""
@@ -322,7 +322,7 @@ func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func
 	body, _ := json.Marshal(map[string]any{
 		"command": []string{"sh", "-c", script}, "completions": 2, "prefer": map[string]string{"host": x.victim.name},
 	})
-	return curl(x.victim, "/v1/apps", "--data", string(body)), func(v api.JobView) (output string) {
+	return curl(x.victim, "/v1/jobs", "--data", string(body)), func(v api.JobView) (output string) {
 		for _, e := range v.Executors {
 			if e.Cause == model.CauseClean {
 				output += curl(x.others(x.victim)[0], fmt.Sprintf("/v1/logs/%s/%d/stdout", v.ID, e.ID)).Succeed(t)
@@ -375,7 +375,7 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.JobView) 
 	}
 	id := client.AwaitLog(t, submittedAs)[1]
 	client.Succeed(t)
-	return x.start(t, "hearth", "driver", "wait", id), func(v api.JobView) string { return x.driverOutput(t, v) }
+	return x.start(t, "hearth", "wait", id), func(v api.JobView) string { return x.driverOutput(t, v) }
 }
 
 // driverOutput checks that a job's cluster-mode driver ran once, and returns its stdout as its owner

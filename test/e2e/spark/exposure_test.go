@@ -109,8 +109,8 @@ func (x *exposure) startWork(t *testing.T) {
 		hearth submit --private-dir --file creds.conf --file large.conf`+flags+`-- sh -c `+work("job")+`
 		hearth submit --private-dir --service --file creds.conf`+flags+`-- sh -c `+work("service")+`
 		hearth submit --private-dir --executors 2 --min-executors 2`+flags+`-- sh -c `+work("gang$HEARTH_EXECUTOR_ID")+`
-		hearth driver submit --file creds.conf`+flags+`-- sh -c `+work("driver"))
-	start("hearth run", "hearth run --transferfile creds.conf"+flags+work("{}")+" ::: run")
+		hearth submit --deploy-mode cluster --file creds.conf`+flags+`-- sh -c `+work("driver"))
+	start("hearth run", "hearth run --file creds.conf"+flags+work("{}")+" ::: run")
 	const common = " --properties-file spark.conf" + inputFlags + "-c spark.executorEnv.HEARTH_REQUIRE=host="
 	clusterMode := start("cluster mode", "hearth spark submit --follow --env DB"+common+"host2 -c spark.hearth.driver.require=host=host1 "+script+" "+argCanary)
 	x.clientMode = start("client mode", x.spark().Home+"/bin/spark-submit"+common+
@@ -124,7 +124,7 @@ spark.range(1).select(udf(lambda s: s == __import__("helper").SECRET, "boolean",
 	awaitTasks(t, ready, 6)
 	clusterMode.AwaitLog(t, "inputs read by app-")
 	x.clientMode.AwaitLog(t, "inputs read by app-")
-	for _, a := range x.apps(t) {
+	for _, a := range x.jobs(t) {
 		if a.Kind == model.KindSpark {
 			x.sparkApps = append(x.sparkApps, a.ID)
 		} else if a.ClusterDriver != nil {

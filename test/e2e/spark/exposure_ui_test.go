@@ -54,7 +54,7 @@ func (x *exposure) browseSparkUIs(t *testing.T) {
 	b.Open(t, site+"/login", ".login")
 	b.LogIn(t, access.Token, ".tiles")
 	for _, app := range x.sparkApps {
-		b.Open(t, site+"/apps/"+string(app), `a[href^="/proxy/"]`)
+		b.Open(t, site+"/jobs/"+string(app), `a[href^="/proxy/"]`)
 		b.Follow(t, `a[href^="/proxy/"]`, `a[href*="/jobs/job"]`)
 	}
 	b.Follow(t, `a[href*="/jobs/job"]`, `a[href*="/stages/stage"]`)

@@ -73,8 +73,8 @@ func TestSparkFailures_StopsDoNotCountAgainstTasks(t *testing.T) {
 		for _, stop := range []func(api.ExecutorView){
 			func(e api.ExecutorView) { c.Run(t, "kill", fmt.Sprintf("%s/%d", d.App, e.ID)).WantCode(t, 0) },
 			func(e api.ExecutorView) {
-				c.Run(t, "drain", string(e.Worker), "--deadline", "1s", "--wait").WantCode(t, 0)
-				c.Run(t, "undrain", string(e.Worker)).WantCode(t, 0)
+				c.Run(t, "worker", "drain", string(e.Worker), "--deadline", "1s", "--wait").WantCode(t, 0)
+				c.Run(t, "worker", "undrain", string(e.Worker)).WantCode(t, 0)
 			},
 			func(e api.ExecutorView) {
 				w := c.Workers[slices.IndexFunc(c.Workers, func(w *e2e.Node) bool { return w.ID == string(e.Worker) })]
@@ -143,11 +143,11 @@ func TestSparkFailures_WhyExplainsMissingResources(t *testing.T) {
 		} {
 			d.StartContext(t, e2e.SparkURL(tc.c.Masters...), tc.conf)
 			e2e.Eventually(t, e2e.SparkWithin, fmt.Sprintf("hearth why matches %q", tc.want), func() string {
-				r := tc.c.Run(t, "why", string(d.App))
-				if !regexp.MustCompile("(?s)" + tc.want).MatchString(r.Stdout) {
-					return "it prints " + r.Stdout + r.Stderr
+				why := whyText(t, tc.c, string(d.App))
+				if !regexp.MustCompile("(?s)" + tc.want).MatchString(why) {
+					return "it says " + why
 				}
-				t.Log(r.Stdout)
+				t.Log(why)
 				return ""
 			})
 			d.Finish(t, tc.c)

@@ -24,8 +24,8 @@ func TestSparkClusterMode_ThreeJobsOnTwoCores(t *testing.T) {
 		}), http.StatusOK).SubmissionID)
 	}
 	awaitSparkDriver(t, c, ids[0], "is placed", func(v api.DriverView) bool { return v.Attempt > 0 })
-	if why := c.Run(t, "why", ids[2]).Stdout; !strings.Contains(why, "no room for Spark executors") {
-		t.Errorf("hearth why printed %q, want the lack of room for executors", why)
+	if why := whyText(t, c, ids[2]); !strings.Contains(why, "no room for Spark executors") {
+		t.Errorf("hearth why says %q, want the lack of room for executors", why)
 	}
 	for _, id := range ids {
 		wantDriverOutput(t, c, id, sumResult)

@@ -31,7 +31,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		const finalPage = "body:not(:has(#opening))"
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		token := func(user, role string) model.Secret {
-			r.operate(t, "token", "create", "--role", role, "--name", user, "--out", user)
+			r.operate(t, "operator", "token", "create", "--role", role, "--user", user, "--out", user)
 			return e2e.ReadToken(t, r.client.path("/home/admin/"+user))
 		}
 		onCall, other := token("carol", "viewer"), token(bob, "submitter")
@@ -63,7 +63,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b.LogIn(t, onCall, ".tiles")
 		b.Open(t, site+"/logs/"+driver+"/1/stdout", "footer")
 		wantText("keys: 1000", true)
-		b.Open(t, site+"/apps/"+driver, uiLink)
+		b.Open(t, site+"/jobs/"+driver, uiLink)
 		wantText(reason, true)
 		b.Follow(t, uiLink, "#waiting") // there is no worker yet
 		master.startWorker(t)
@@ -92,7 +92,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b.Open(t, site, ".tiles")
 		b.Press(t, "/logout", ".login")
 		b.LogIn(t, other, ".tiles")
-		b.Open(t, site+"/apps/"+driver, "footer")
+		b.Open(t, site+"/jobs/"+driver, "footer")
 		wantText(driver, true)
 		wantText(reason, false)
 		for _, page := range []string{site + "/logs/" + driver + "/1/stdout", site + "/logs/" + app + "/0/stderr", sqlPage} {
@@ -158,9 +158,9 @@ func historyPage(t *testing.T, master *e2e.Node, app model.JobID, path string) (
 // stopHistoryServer kills the only running driver.
 func stopHistoryServer(t *testing.T, c *e2e.Cluster) {
 	t.Helper()
-	server := regexp.MustCompile(`driver-\d+-\d+`).FindString(c.Run(t, "apps").Stdout)
+	server := regexp.MustCompile(driverID).FindString(c.Run(t, "job", "list").WantCode(t, 0).Stdout)
 	c.Run(t, "kill", server).WantCode(t, 0)
-	c.Run(t, "driver", "wait", server)
+	c.Run(t, "wait", server)
 }
 
 // shownLog returns the events that an application's History Server has read.
@@ -194,7 +194,7 @@ func wantNotice(t *testing.T, master *e2e.Node, app model.JobID, pattern string)
 func TestSparkUI_HistoryOfClientMode(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
-		master := c.RestartWith(t, c.Masters[0], "--spark-history-idle-timeout=10s")
+		master := c.RestartWith(t, c.Masters[0], e2e.Key("spark.history_idle_timeout", "10s"))
 		conf := e2e.NoExecutors()
 		conf["spark.eventLog.enabled"], conf["spark.eventLog.dir"] = "true", t.TempDir()
 		d := s.StartDriver(t, e2e.SparkURL(master), conf, "--name", "laptop")
@@ -205,8 +205,8 @@ func TestSparkUI_HistoryOfClientMode(t *testing.T) {
 			t.Errorf("the page lacks the application's name: %s", page)
 		}
 		wantNotice(t, master, d.App, "^The event log lacks its end: the driver was killed")
-		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(master.Page(t, "/v1/drivers"))
-		c.Run(t, "driver", "wait", server).WantCode(t, 0) // it stops when idle
+		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(master.Page(t, "/v1/jobs"))
+		c.Run(t, "wait", server).WantCode(t, 0) // it stops when idle
 		if out := c.Run(t, "logs", server).Stdout; connect.HistoryPort([]byte(out)) == "" {
 			t.Errorf("the log of the stopped server is %q", out)
 		}

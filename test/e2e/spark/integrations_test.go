@@ -74,8 +74,8 @@ func (g *guide) issueToken(t *testing.T, script string) {
 // storeLogin does what pages mean by "log in".
 func (g *guide) storeLogin(t *testing.T) {
 	t.Helper()
-	g.issueToken(t, fmt.Sprintf("hearth token create --role submitter --name %s --out %[1]s.token", g.user))
-	g.run(t, "hearth login --ca-file ca.pem --token-file *.token --masters "+addrs(g.hosts, "7070")).Succeed(t)
+	g.issueToken(t, fmt.Sprintf("hearth operator token create --role submitter --user %s --out %[1]s.token", g.user))
+	g.run(t, "hearth login --tls-ca-file ca.pem --token-file *.token --masters "+addrs(g.hosts, "7070")).Succeed(t)
 }
 
 // wantDriver waits until a driver has a state, and checks its owner.
@@ -218,7 +218,7 @@ func (g *guide) followHistoryLink(t *testing.T, a api.JobView) {
 	link := regexp.MustCompile(`href="([^"]+)">History UI`)
 	g.await(t, "the History Server shows "+a.Name, func() string {
 		page := g.client.shell(t, g.user,
-			curl+`--cacert ca.pem -H "Authorization: Bearer $(cat *.token)" https://10.0.0.1:8080/apps/`+string(a.ID))
+			curl+`--cacert ca.pem -H "Authorization: Bearer $(cat *.token)" https://10.0.0.1:8080/jobs/`+string(a.ID))
 		if m := link.FindStringSubmatch(page); m != nil {
 			page = g.client.shell(t, g.user, curl+m[1]+" 2>&1 || true") // the server may still be starting
 		}

@@ -40,14 +40,14 @@ func newTenants(t *testing.T, s e2e.SparkInstall) *tenants {
 	x.target.shell(t, "root", "groupadd analysts; useradd -m -U -G analysts "+ann)
 	x.client.shell(t, "root", "useradd -m -U -K HOME_MODE=0700 "+bob+"; install -m 644 /home/admin/tls/ca.pem /tmp")
 	for _, user := range []string{ann, bob} {
-		x.operate(t, "token", "create", "--role", "submitter", "--name", user, "--out", user)
+		x.operate(t, "operator", "token", "create", "--role", "submitter", "--user", user, "--out", user)
 		x.client.shell(t, "root", fmt.Sprintf("install -m 600 -o %s /home/admin/%[1]s /home/%[1]s/token", user))
-		x.cli(t, user, "login", "--masters", addrs(x.hosts, "7070"), "--ca-file", "/tmp/ca.pem", "--token-file", "token").WantCode(t, 0)
+		x.cli(t, user, "login", "--masters", addrs(x.hosts, "7070"), "--tls-ca-file", "/tmp/ca.pem", "--token-file", "token").WantCode(t, 0)
 		x.cli(t, user, "spark", "properties", "--out", "spark.conf").WantCode(t, 0)
 	}
 	x.service = x.detach(t, ann, "submit", "--service", "--private-dir", "--require", x.label(), "--env", "SECRET="+annsSecret,
 		"--", "sh", "-c", "umask 0; echo $SECRET | tee private; exec sleep 3600")
-	x.driver = x.detach(t, ann, "driver", "submit", "--require", x.label(), "--", "sh", "-c", "echo $HEARTH_TLS_DIR; exec sleep 3600")
+	x.driver = x.detach(t, ann, "submit", "--deploy-mode", "cluster", "--require", x.label(), "--", "sh", "-c", "echo $HEARTH_TLS_DIR; exec sleep 3600")
 	x.sparkDriver = x.detach(t, ann, "spark", "submit", "--total-executor-cores", "1", "-c", "spark.ui.enabled=false",
 		"-c", "spark.hearth.driver.require="+x.label(), "-c", "spark.executorEnv.HEARTH_REQUIRE="+x.label(),
 		"-c", "spark.shuffle.service.enabled=true", x.share(t, e2e.SparkTestdata(t, "sum.py")), x.gate)

@@ -45,7 +45,7 @@ func attackAnn(t *testing.T, s e2e.SparkInstall) {
 	}
 	x.annShell.Want(t, "shuffle()", e2e.ShuffleResult)
 	x.client.shell(t, "root", fmt.Sprintf("cd %s; touch open exit", x.gate))
-	x.cli(t, ann, "driver", "wait", x.sparkDriver).WantCode(t, 0)
+	x.cli(t, ann, "wait", x.sparkDriver).WantCode(t, 0)
 	if got := x.cli(t, ann, "logs", x.sparkDriver).Stdout; !strings.Contains(got, sumResult) {
 		t.Errorf("Ann's cluster-mode job printed %q, want %q", got, sumResult)
 	}
@@ -65,7 +65,7 @@ func (x *tenants) borrowAccounts(t *testing.T) {
 		t.Errorf("a job that claims to be Ann's runs as %q", got)
 	}
 	for _, name := range []string{"root", "daemon", "nobody", "hearth-master", "hearth-jobs", "hearth-shuffle"} {
-		x.operate(t, "token", "create", "--role", "submitter", "--name", name, "--out", name)
+		x.operate(t, "operator", "token", "create", "--role", "submitter", "--user", name, "--out", name)
 		res := x.hearth(t, rigOperator, "submit", "--token-file", name, "--follow", "--private-dir", "--", "id")
 		wantRefused(t, res, "system account")
 	}
@@ -154,7 +154,7 @@ func (x *tenants) borrowCredentials(t *testing.T) {
 	annsDir := strings.TrimSpace(x.cli(t, ann, "logs", x.driver).WantCode(t, 0).Stdout)
 	for _, script := range []string{
 		worker + " --data-dir data",
-		"hearth worker decommission --data-dir /var/lib/hearth-worker",
+		"hearth worker drain --self --data-dir /var/lib/hearth-worker",
 		fmt.Sprintf("HEARTH_TLS_DIR=%s hearth logs --masters %s %s", annsDir, x.target.public, x.service),
 	} {
 		wantRefused(t, x.job(t, bob, script), "permission denied")
@@ -177,8 +177,8 @@ func (x *tenants) callAPI(t *testing.T) {
 		wantRefused(t, x.cli(t, bob, "logs", id), "operator")
 		wantRefused(t, x.cli(t, bob, "kill", id), "operator")
 	}
-	wantRefused(t, x.cli(t, bob, "drain", x.target.name), "requires the role operator")
-	wantRefused(t, x.cli(t, bob, "token", "create", "--role", "submitter", "--name", ann), "requires the role operator")
+	wantRefused(t, x.cli(t, bob, "worker", "drain", x.target.name), "requires the role operator")
+	wantRefused(t, x.cli(t, bob, "operator", "token", "create", "--role", "submitter", "--user", ann), "requires the role operator")
 }
 
 func (x *tenants) callHTTP(t *testing.T) {
@@ -230,8 +230,8 @@ func (x *tenants) misleadRoot(t *testing.T) {
 		x.await(t, "the scratch directory is removed", func() string {
 			return x.target.shell(t, "root", "compgen -G '/var/lib/hearth-work/*/scratch/dir' || true")
 		})
-		shown := res.Stdout + res.Stderr + x.cli(t, bob, "history", "-o", "json").Stdout
-		for _, a := range x.apps(t) {
+		shown := res.Stdout + res.Stderr + x.cli(t, bob, "job", "list", "--all", "-o", "json").WantCode(t, 0).Stdout
+		for _, a := range x.jobs(t) {
 			if a.Name == "links" {
 				shown += x.cli(t, bob, "logs", string(a.ID)).Stdout
 			}
@@ -276,9 +276,11 @@ func (x *tenants) injectEscapes(t *testing.T) {
 	x.cli(t, bob, "kill", killed, "--reason", hostile).WantCode(t, 0)
 	x.job(t, bob, "echo '"+hostile+"' >&2; exit 1", "--deploy-mode", "cluster").WantCode(t, 1)
 	shown := x.leader(t).master.Log(t) + x.target.worker.Log(t)
-	for _, command := range []string{"app " + killed, "why " + killed, "apps --all", "history", "audit"} {
-		res := x.hearth(t, rigOperator, strings.Fields(command)...)
-		shown += res.Stdout + res.Stderr
+	for _, command := range []string{"job show " + killed, "why " + killed, "job list --all", "operator audit"} {
+		for _, format := range []string{"table", "wide"} { // a table may cut the reason short
+			res := x.operate(t, append(strings.Fields(command), "-o", format)...)
+			shown += res.Stdout + res.Stderr
+		}
 	}
 	if strings.ContainsAny(shown, "\x1b\u009b\u202e") || !strings.Contains(shown, `x\x1b[2J`) {
 		t.Errorf("the operator sees %q, want the reason escaped", shown)
@@ -315,7 +317,7 @@ func (x *tenants) flood(t *testing.T) {
 }
 
 func (x *tenants) revoke(t *testing.T) {
-	x.operate(t, "token", "revoke", string(model.HashBearer(x.token(t, bob)).ID()))
+	x.operate(t, "operator", "token", "revoke", string(model.HashBearer(x.token(t, bob)).ID()))
 	x.bobShell.AwaitLog(t, "Spark secret was revoked")
 	wantRefused(t, x.job(t, bob, "id"), "unknown token")
 	x.await(t, "Bob's application fails", func() string {

@@ -49,7 +49,7 @@ cached.sum()`, "4950")
 sc.range(1, numSlices=1).foreach(lambda _: os.system('[ $HEARTH_EXECUTOR_ID != 1 ] || head -c 40M /dev/zero >$SPARK_LOCAL_DIRS/f'))`)
 		awaitFiles("shuffle_*.data", 0)
 		d.Want(t, "cached.sum()", "4950")
-		if got := c.Run(t, "app", string(d.App)).Stdout; !strings.Contains(got, "filled the volume of") {
+		if got := c.Run(t, "job", "show", string(d.App), "-o", "wide").Stdout; !strings.Contains(got, "filled the volume of") {
 			t.Errorf("got %s, want an executor that has filled %s", got, disk.Dir)
 		}
 		d.Finish(t, c)

@@ -31,7 +31,7 @@ func newStreamRig(t *testing.T) (r guideRig, streams []string) {
 	r.install(t, installStep, "root", r.hosts...)
 	r.logIn(t)
 	for _, policy := range []string{"", "--disconnect singleton"} {
-		out := r.client.shell(t, rigOperator, "hearth driver submit --supervise "+policy+" -- sleep 3600")
+		out := r.client.shell(t, rigOperator, "hearth submit --deploy-mode cluster --supervise "+policy+" -- sleep 3600")
 		streams = append(streams, regexp.MustCompile(`driver-\S+`).FindString(out))
 	}
 	r.awaitStreams(t, streams, nil)
@@ -101,7 +101,7 @@ func restoreOntoRebuiltHosts(t *testing.T, _ e2e.SparkInstall) {
 	restored := time.Now()
 	r.awaitStreams(t, streams, lost)
 	took := time.Since(restored).Round(time.Second)
-	t.Logf("work resumed %s after the restore\n%s", took, r.operate(t, "workers").Stdout)
+	t.Logf("work resumed %s after the restore\n%s", took, r.operate(t, "worker", "list").Stdout)
 	if took > time.Minute {
 		testtier.Timed(t).Errorf("work resumed %s after the restore, want within a minute", took)
 	}
@@ -140,8 +140,8 @@ func removeLeadersHost(t *testing.T, _ e2e.SparkInstall) {
 
 	viaRemoved := "hearth status --masters " + removed.Addr + ":7070"
 	wantMatches(t, r.client.shell(t, rigOperator, viaRemoved), "next failure of a master costs the quorum")
-	wantMatches(t, r.client.shell(t, rigOperator, "curl -sk -o /dev/null -w '%{redirect_url}' https://"+removed.Addr+":8080/apps"),
-		`^https://10\.0\.0\.\d:8080/apps$`)
+	wantMatches(t, r.client.shell(t, rigOperator, "curl -sk -o /dev/null -w '%{redirect_url}' https://"+removed.Addr+":8080/jobs"),
+		`^https://10\.0\.0\.\d:8080/jobs$`)
 
 	r.hosts = r.others(removed)
 	r.install(t, installStep, "root", r.hosts...)

@@ -55,7 +55,8 @@ func TestSparkTools_NightlyGuide(t *testing.T) {
 		t.Cleanup(receiver.Close)
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
-		c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", e2e.PythonWheels(t), "--shared-secrets")
+		c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)),
+			e2e.Key("worker.python_index", e2e.PythonWheels(t)), e2e.Key("worker.shared_secrets", "true"))
 		c.Run(t, "settings", "set", "spark.cores.max=1", "spark.executor.cores=1", "spark.sql.shuffle.partitions=1",
 			"spark.ui.enabled=false", "spark.driver.defaultJavaOptions="+e2e.QuickJVM, "spark.executor.defaultJavaOptions="+e2e.QuickJVM).WantCode(t, 0)
 		for name, text := range map[string]string{
@@ -91,13 +92,13 @@ func TestSparkTools_NightlyGuide(t *testing.T) {
 			t.Errorf("got %s, want the form of %s", got, want)
 		}
 		follow("4. Try it now", `\d{4}-\d\d-\d\d: 50 customers \(due \S+\+0[12]:00\)`)
-		follow("5. When a run fails", "exit code 1\n", `nightly  FAILED`, `/1/stdout: ValueError: HASH_KEY is too short`)
+		follow("5. When a run fails", "exit code 1\n", `\(nightly\) has FAILED`, `/1/stdout: ValueError: HASH_KEY is too short`)
 		channel.await(t, "^failed .*exit code 1")
 		channel.await(t, "^recovered")
 
-		shown := follow("6. See how it has been doing", `FINISHED +\.F\. `, `secret +HASH_KEY=hash-key`)
+		shown := follow("6. See how it has been doing", `FINISHED +\.F\.\n`, `secret +HASH_KEY=hash-key`)
 		failed := regexp.MustCompile(`(driver-\S+) +FAILED`).FindStringSubmatch(shown)[1]
-		due := regexp.MustCompile(`(?m)^due +(\S+)`).FindStringSubmatch(c.Run(t, "app", failed).Stdout)
+		due := regexp.MustCompile(`(?m)^due +(\S+)`).FindStringSubmatch(c.Run(t, "job", "show", failed).Stdout)
 		if rerun := c.Run(t, "logs", "--stdout", "nightly").Stdout; due == nil || !strings.Contains(rerun, "50 customers (due "+due[1]) {
 			t.Errorf("the rerun printed %q, want the due time of the failed run, %q", rerun, due)
 		}

@@ -90,7 +90,7 @@ func (r probeRun) create(t *testing.T, resource, mainClass string, args []string
 func (r probeRun) post(t *testing.T, body map[string]any) string {
 	t.Helper()
 	text, _ := json.Marshal(body)
-	out := e2e.StartLogged(t, "curl", nil, "curl", "-sS", "--data-binary", string(text), "http://"+r.hearth.Masters[0].HTTP+"/v1/drivers")
+	out := e2e.StartLogged(t, "curl", nil, "curl", "-sS", "--data-binary", string(text), "http://"+r.hearth.Masters[0].HTTP+"/v1/jobs")
 	return out.AwaitLog(t, driverID)[0]
 }
 

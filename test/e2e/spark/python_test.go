@@ -53,7 +53,7 @@ func newPythonRig(t *testing.T, s e2e.SparkInstall) *rig {
 func (r *rig) loseExecutors(t *testing.T, gate string) {
 	t.Helper()
 	awaitTasks(t, gate, 2)
-	r.operate(t, "undrain", "host1")
+	r.operate(t, "worker", "undrain", "host1")
 	r.hosts[1].PowerOff(t)
 	openGate(t, gate)
 }
@@ -70,7 +70,7 @@ func TestSparkDeployment_PythonClusterMode(t *testing.T) {
 		}
 		r.loseExecutors(t, gate)
 		for user, id := range drivers {
-			e2e.StartLogged(t, "wait", nil, append(r.client.as(user), "hearth", "driver", "wait", id)...).Succeed(t)
+			e2e.StartLogged(t, "wait", nil, append(r.client.as(user), "hearth", "wait", id)...).Succeed(t)
 			if v := r.driver(t, id); v.State != driverstate.Finished || v.Attempt != 1 {
 				t.Errorf("got %+v, want one attempt that succeeds", v)
 			}
@@ -112,7 +112,7 @@ func TestSparkClientMode_Requirements(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 		c, file := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s), filepath.Join(t.TempDir(), "spark.conf")
-		c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", e2e.PythonWheels(t))
+		c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", e2e.PythonWheels(t)))
 		// Java serializes a string of over 64 KiB in another way.
 		requirements := "numpy<2.3\n" + strings.Repeat("pytz; python_version > '3.0'\n", 4000)
 		c.Run(t, "spark", "properties", "--out", file, "--requirements", writeScript(t, "requirements.txt", requirements)).WantCode(t, 0)
@@ -158,7 +158,7 @@ func TestSparkClientMode_PythonAsInstalled(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
-		c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", e2e.PythonWheels(t))
+		c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", e2e.PythonWheels(t)))
 		s.Env = append(s.Env, "PYSPARK_DRIVER_PYTHON="+e2e.ConnectPython(t))
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), nil, "--total-executor-cores", "1")
 		d.Want(t, `from pyspark.sql import SparkSession, functions as F
@@ -173,7 +173,7 @@ func TestSparkClusterMode_PythonAsInstalled(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
-		c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", "https://index.invalid")
+		c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", "https://index.invalid"))
 		run := func(script, want string, flags ...string) string {
 			args := append([]string{"spark", "submit", "--conf", "spark.cores.max=1"}, flags...)
 			id := strings.TrimSpace(c.Run(t, append(args, writeScript(t, "job.py", script))...).WantCode(t, 0).Stdout)
@@ -185,7 +185,7 @@ func TestSparkClusterMode_PythonAsInstalled(t *testing.T) {
 		wantMatches(t, logs.Stdout+logs.Stderr, "WARNING: Hearth: .*pyarrow.*index.invalid")
 		run("print('own')", "own", "--requirements", os.DevNull)
 
-		c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", e2e.PythonWheels(t))
+		c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", e2e.PythonWheels(t)))
 		run("import pandas, pyarrow, pytz; print('own')", "own", "--requirements", writeScript(t, "r.txt", "pytz"))
 		const session = "from pyspark.sql import SparkSession\nspark = SparkSession.builder.getOrCreate()"
 		run(session+pythonFeatures, "features work")

@@ -97,7 +97,7 @@ func TestSparkDeployment_QuickstartAddAndRenew(t *testing.T) {
 			})
 		}
 
-		r.operate(t, "cluster", "add", "--master", "prod", r.client.Addr)
+		r.operate(t, "cluster", "add", "--as-master", "prod", r.client.Addr)
 		r.install(t, installStep, "root", r.hosts...)
 		r.step(t, "3. Log in")
 		r.awaitHealthy(t)

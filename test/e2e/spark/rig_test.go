@@ -71,7 +71,7 @@ func newRig(t *testing.T, o rigOptions) *rig {
 	r.awaitHealthy(t)
 	if r.security != noSecurity {
 		// With optional tokens, only Spark's REST API needs this one.
-		r.operate(t, "token", "create", "--role", "submitter", "--name", rigSubmitter+"-token", "--out", "token")
+		r.operate(t, "operator", "token", "create", "--role", "submitter", "--user", rigSubmitter+"-token", "--out", "token")
 		r.client.shell(t, "root", fmt.Sprintf("install -m 600 -o %s /home/%s/token ~%[1]s", rigSubmitter, rigOperator))
 	}
 	return r
@@ -140,13 +140,13 @@ func (r *rig) dumpWork(t *testing.T) {
 // issueCertificates gives every daemon and user a certificate, and the hosts Spark's secret.
 func (r *rig) issueCertificates(t *testing.T) {
 	t.Helper()
-	script := "cd " + r.shared + "; hearth ca init ca --cluster rig\n"
+	script := "cd " + r.shared + "; hearth operator ca init ca --cluster rig\n"
 	for _, h := range r.hosts {
-		script += fmt.Sprintf("hearth ca issue --role master --name %s-master --san %s --san %s\n"+
-			"hearth ca issue --role worker --name %[1]s-worker --san %[2]s\n", h.name, h.public, mastersName)
+		script += fmt.Sprintf("hearth operator ca issue master/%s-master --san %s --san %s\n"+
+			"hearth operator ca issue worker/%[1]s-worker --san %[2]s\n", h.name, h.public, mastersName)
 	}
 	r.client.shell(t, "root", script+fmt.Sprintf(`for user in %s %s; do
-		hearth ca issue --role client --name $user-cert --out /home/$user/tls
+		hearth operator ca issue client/$user-cert --out /home/$user/tls
 		chown -R $user: /home/$user/tls
 	done; rm -r ca`, rigOperator, rigSubmitter))
 	for _, h := range r.hosts {
@@ -360,7 +360,7 @@ func (r *rig) awaitWorker(t testing.TB, h *rigHost, state model.WorkerState) {
 	t.Helper()
 	r.await(t, fmt.Sprintf("the worker on %s is %s", h.name, state), func() string {
 		var list struct{ Workers []api.WorkerView }
-		r.operate(t, "workers", "-o", "json").Decode(t, &list)
+		r.operate(t, "worker", "list", "-o", "json").Decode(t, &list)
 		if !slices.ContainsFunc(list.Workers, func(w api.WorkerView) bool { return w.Name == h.name && w.State == state }) {
 			return fmt.Sprintf("%+v", list.Workers)
 		}
@@ -371,7 +371,7 @@ func (r *rig) awaitWorker(t testing.TB, h *rigHost, state model.WorkerState) {
 // drain drains a host's worker without waiting.
 func (r *rig) drain(t testing.TB, h *rigHost) {
 	t.Helper()
-	r.operate(t, "drain", h.name)
+	r.operate(t, "worker", "drain", h.name)
 }
 
 // appRecords lists all applications without their cluster-mode drivers, which the CLI does not do.
@@ -381,7 +381,7 @@ func appRecords(t testing.TB, c *client.Client) api.JobsResponse {
 	defer cancel()
 	var list api.JobsResponse
 	err := c.ReadCurrent(ctx, func() (err error) {
-		list, err = c.Jobs(ctx, api.JobsRequest{Ended: true})
+		list, err = e2e.AppRecords(ctx, c, api.JobsRequest{All: true})
 		return err
 	})
 	if err != nil {
@@ -390,26 +390,38 @@ func appRecords(t testing.TB, c *client.Client) api.JobsResponse {
 	return list
 }
 
-// apps lists all jobs, including terminated ones, without their executors.
-func (r *rig) apps(t testing.TB) []api.JobView {
+// listJobs runs hearth job list with the given flags.
+func listJobs(t testing.TB, c *e2e.Cluster, flags ...string) []api.JobView {
 	t.Helper()
-	var list struct{ Apps []api.JobView }
-	r.operate(t, "apps", "--all", "-o", "json").Decode(t, &list)
-	return list.Apps
+	var list api.JobsResponse
+	c.Run(t, append([]string{"job", "list", "-o", "json"}, flags...)...).WantCode(t, 0).Decode(t, &list)
+	return list.Jobs
+}
+
+// jobs lists all jobs, including terminated ones, without their executors.
+func (r *rig) jobs(t testing.TB) []api.JobView {
+	t.Helper()
+	var list api.JobsResponse
+	r.operate(t, "job", "list", "--all", "--limit", "0", "-o", "json").Decode(t, &list)
+	return list.Jobs
 }
 
 // describe reads one job with its executors.
 func (r *rig) describe(t testing.TB, app model.JobID) (v api.JobView) {
 	t.Helper()
-	r.operate(t, "app", string(app), "-o", "json").Decode(t, &v)
+	r.operate(t, "job", "show", string(app), "-o", "json").Decode(t, &v)
 	return v
 }
 
-// driver reads a cluster-mode driver with its attempts.
-func (r *rig) driver(t testing.TB, id string) (v api.DriverView) {
+// driver reads a cluster-mode driver with its attempts. The flags are those of hearth job show.
+func (r *rig) driver(t testing.TB, id string, flags ...string) api.DriverView {
 	t.Helper()
-	r.operate(t, "driver", "status", id, "-o", "json").Decode(t, &v)
-	return v
+	var job api.JobView
+	r.operate(t, append([]string{"job", "show", id, "-o", "json"}, flags...)...).Decode(t, &job)
+	if job.ClusterDriver == nil {
+		t.Fatalf("%s has no driver in cluster mode", id)
+	}
+	return *job.ClusterDriver
 }
 
 // rigSparkHome is where every host has a Spark release.

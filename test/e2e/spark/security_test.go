@@ -59,8 +59,8 @@ func TestSparkSecurity_SASL(t *testing.T) {
 		offset := len(d.Log(t))
 		d.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Leader(t)), e2e.SparkConf{"spark.authenticate.secret": "wrong"}))
 		d.AwaitLogAfter(t, offset, "Failed to connect to master")
-		if v, err := c.Leader(t).View(); err != nil || len(v.Apps) != 0 {
-			t.Errorf("a wrong secret registered %+v (error %v)", v.Apps, err)
+		if v, err := c.Leader(t).View(); err != nil || len(v.Jobs) != 0 {
+			t.Errorf("a wrong secret registered %+v (error %v)", v.Jobs, err)
 		}
 	})
 }
@@ -90,7 +90,7 @@ func TestSparkSecurity_TLS(t *testing.T) {
 		dir, _ := e2e.IssueFrom(t, caDir, tlsconf.RoleWorker, "spark", "127.0.0.1", "localhost")
 		caFile, cert, key := config.TLS{Dir: dir}.Paths()
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
-		requireSparkSecret(t, c, "--spark-tls-cert-file", cert, "--spark-tls-key-file", key, "--spark-tls-ca-file", caFile)
+		requireSparkSecret(t, c, e2e.Key("spark.tls_cert_file", cert), e2e.Key("spark.tls_key_file", key), e2e.Key("spark.tls_ca_file", caFile))
 		// With PEM files, Spark trusts the certificates of its own chain.
 		d := s.StartIdleDriver(t, c.SparkConfOf(t, c.CreateToken(t, model.RoleSubmitter, "ann"), e2e.SparkConf{
 			"spark.ssl.rpc.openSslEnabled": "true",
@@ -133,15 +133,15 @@ func TestSparkSecurity_SecuredCluster(t *testing.T) {
 		c.WantEnded(t, d.App, model.JobKilled)
 
 		d = s.StartDriver(t, e2e.SparkURL(c.Masters...), c.SparkConfOf(t, alice, e2e.NoExecutors()))
-		c.Run(t, "token", "revoke", string(model.HashBearer(token).ID())).WantCode(t, 0)
+		c.Run(t, "operator", "token", "revoke", string(model.HashBearer(token).ID())).WantCode(t, 0)
 		d.AwaitLog(t, "Spark secret was revoked")
 		c.WantEnded(t, d.App, model.JobFailed)
 
 		shared := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
 		shared.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Masters...), nil))
 		shared.AwaitLog(t, "hearth spark properties")
-		if v, err := c.Leader(t).View(); err != nil || len(v.Apps) != 0 || v.EndedApps != 2 {
-			t.Errorf("a driver with the shared secret registered: %+v, %d ended (error %v)", v.Apps, v.EndedApps, err)
+		if v, err := c.Leader(t).View(); err != nil || len(v.Jobs) != 0 || v.EndedJobs != 2 {
+			t.Errorf("a driver with the shared secret registered: %+v, %d ended (error %v)", v.Jobs, v.EndedJobs, err)
 		}
 	})
 }

@@ -30,8 +30,8 @@ func TestSparkResources_DefaultSizeYieldsToTheUser(t *testing.T) {
 			conf["spark.cores.max"], conf["spark.executorEnv.HEARTH_MIN_EXECUTORS"] = "1000", "100" // too many to start, which saves JVMs
 			d.StartContext(t, e2e.SparkURL(c.Masters...), conf)
 			d.AwaitLog(t, "Hearth: executors get "+want)
-			if out := c.Run(t, "app", string(d.App)).WantCode(t, 0).Stdout; !strings.Contains(out, want) {
-				t.Errorf("%v: hearth app does not say %q:\n%s", conf, want, out)
+			if out := c.Run(t, "job", "show", string(d.App), "-o", "wide").WantCode(t, 0).Stdout; !strings.Contains(out, want) {
+				t.Errorf("%v: hearth job show does not say %q:\n%s", conf, want, out)
 			}
 			d.Finish(t, c)
 		}
@@ -73,7 +73,7 @@ func TestSparkResources_BorrowerDiesInAShortage(t *testing.T) {
 		h := e2e.NewSparkHosts(t)
 		h.Workers = h.Workers[:1]
 		h.Workers[0].Wrapper = confine
-		h.StartHearth(t, s, "--spark-class-sharing=false")
+		h.StartHearth(t, s, e2e.Key("spark.class_sharing", "false"))
 		cli := func(args ...string) e2e.Result {
 			argv := []string{"ip", "netns", "exec", h.Driver.Space, "env", "HEARTH_MASTERS=" + h.Masters[0].Addr, e2e.Binary}
 			return e2e.StartIn(t, "", append(argv, args...)...).Wait(t).WantCode(t, 0)
@@ -96,7 +96,7 @@ func TestSparkResources_BorrowerDiesInAShortage(t *testing.T) {
 			t.Errorf("got %s, want the executor to be killed:\n%s", value, e2e.Clip(traceback))
 		}
 		var v api.JobView
-		cli("app", neighbor, "-o", "json").Decode(t, &v)
+		cli("job", "show", neighbor, "-o", "json").Decode(t, &v)
 		if v.Running != 1 || len(v.Executors) != 1 {
 			t.Errorf("the neighbor was harmed: %+v", v.Executors)
 		}

@@ -141,7 +141,7 @@ func (r guideRig) wantFailureNotice(t *testing.T, receiver *e2e.SparkProcess, du
 	n := r.awaitNotice(t, receiver, model.EventFailed)
 	wantMatches(t, n.Text, "exit")
 	wantMatches(t, r.fetchAsAnn(t, n.URL), "nightly", "FAILED")
-	wantMatches(t, r.client.shell(t, ann, "hearth app nightly -o json"), regexp.QuoteMeta(due.Format(time.RFC3339)))
+	wantMatches(t, r.client.shell(t, ann, "hearth job show nightly -o json"), regexp.QuoteMeta(due.Format(time.RFC3339)))
 }
 
 // clicks is the guide's stream, and the source of its input.
@@ -227,7 +227,7 @@ func (r *rig) fetchAsAnn(t *testing.T, url string) string {
 func (c *clicks) stop(t *testing.T) {
 	t.Helper()
 	var v api.JobView
-	c.hearth(t, ann, "app", "clicks", "-o", "json").WantCode(t, 0).Decode(t, &v)
+	c.hearth(t, ann, "job", "show", "clicks", "-o", "json").WantCode(t, 0).Decode(t, &v)
 	markers := map[string]bool{"HEARTH_DRIVER_ID=" + string(v.ID): true, "HEARTH_APP_ID=" + string(v.ClusterDriver.Apps[0]): true}
 	c.follow(t, "Stop it")
 	if procs := e2e.ScanProcs(markers); len(procs) > 0 {

@@ -189,8 +189,7 @@ func (s *stream) relaunchAfter(t *testing.T, what string, fault func(*rigHost, t
 	began := time.Now()
 	fault(host, t)
 	s.await(t, "the next attempt starts", func() string {
-		var v api.DriverView
-		s.operate(t, "driver", "status", s.id, "--masters", masters, "-o", "json").Decode(t, &v)
+		v := s.driver(t, s.id, "--masters", masters)
 		if v.Attempt > before.Attempt && syscall.Kill(old, 0) == nil {
 			t.Fatalf("attempt %d was placed while process %d of the previous one exists", v.Attempt, old)
 		}

@@ -55,7 +55,7 @@ func detailLink(t testing.TB, master *e2e.Node, app model.JobID) string {
 func TestSparkUI_LinksProxyAndKill(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
-		standby := c.RestartWith(t, c.Standbys(t)[0], "--spark-reverse-proxy")
+		standby := c.RestartWith(t, c.Standbys(t)[0], e2e.Key("spark.reverse_proxy", "true"))
 		base := "http://" + standby.HTTP
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.ui.enabled": "true", "spark.ui.port": "0"}, "--name", "watched")
 		d.AwaitExecutors(t, 1)

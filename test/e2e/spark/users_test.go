@@ -3,10 +3,13 @@
 package spark
 
 import (
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -45,23 +48,25 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			echo 'import pyspark; pyspark.SparkContext().stop()' >job.py
 			hearth spark submit --wait -c spark.ui.enabled=false -c spark.dynamicAllocation.enabled=true \
 				-c spark.driver.defaultJavaOptions="$JAVA_TOOL_OPTIONS" job.py`)
-		app := regexp.MustCompile(`application (app-\S+)`).FindStringSubmatch(asAnn("hearth", "app", "job.py"))[1]
+		app := regexp.MustCompile(`application (app-\S+)`).FindStringSubmatch(asAnn("hearth", "job", "show", "job.py"))[1]
 		page := `cd .config/hearth/login; curl -s --location-trusted -o /dev/null -w '%{http_code}' --cacert ca.pem -H "Authorization: Bearer $(cat token)" ` +
 			"https://" + r.hosts[0].Addr + ":8080/proxy/" + app + "/history/" + app + "/jobs/"
 		r.await(t, "Ann has a Connect server and a History Server", func() string {
 			status := r.client.shell(t, ann, page)
-			out := r.operate(t, "apps", "--user", ann).Stdout
-			if running := regexp.MustCompile(` RUNNING +driver `).FindAllString(out, -1); len(running) != 2 {
-				return "HTTP " + status + "\n" + out
+			var running api.JobsResponse
+			r.operate(t, "job", "list", "--user", ann, "--state", "running", "-o", "json").Decode(t, &running)
+			drivers := slices.DeleteFunc(running.Jobs, func(job api.JobView) bool { return job.ClusterDriver == nil })
+			if len(drivers) != 2 {
+				return fmt.Sprintf("HTTP %s\n%+v", status, drivers)
 			}
 			return ""
 		})
 
 		t.Log(r.client.shell(t, rigOperator, guide("Remove a user", "sh")+" --yes --timeout 2m 2>&1"))
 		r.await(t, "no process of Ann is left", func() string {
-			return strings.Join(regexp.MustCompile(`"cores_allocated": [1-9]`).FindAllString(r.operate(t, "workers", "-o", "json").Stdout, -1), " ")
+			return strings.Join(regexp.MustCompile(`"cores_allocated": [1-9]`).FindAllString(r.operate(t, "worker", "list", "-o", "json").Stdout, -1), " ")
 		})
-		if out := r.client.shell(t, ann, "! hearth apps 2>&1"); !strings.Contains(out, "token") {
+		if out := r.client.shell(t, ann, "! hearth job list 2>&1"); !strings.Contains(out, "token") {
 			t.Errorf("got %q, want an error about the token", out)
 		}
 	})

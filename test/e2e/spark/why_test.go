@@ -3,6 +3,7 @@
 package spark
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -38,11 +39,24 @@ func keepLog(t *testing.T, name, text string) {
 	}
 }
 
+// whyText returns the JSON of hearth why as lines: first its text, and then the code and the text of each reason.
+// The default output has no codes, and wraps its sentences.
+func whyText(t testing.TB, c *e2e.Cluster, id string) string {
+	t.Helper()
+	var why api.Why
+	c.Run(t, "why", id, "-o", "json").WantCode(t, 0).Decode(t, &why)
+	text := why.Text + "\n"
+	for _, reason := range why.Reasons {
+		text += fmt.Sprintln(reason.Code, reason.Text)
+	}
+	return text
+}
+
 // wantWhy checks that hearth why matches pattern, and then names executor 0 and its host.
 func wantWhy(t *testing.T, c *e2e.Cluster, id, pattern string) string {
 	t.Helper()
 	c.AwaitIdle(t)
-	out := c.Run(t, "why", id).WantCode(t, 0).Stdout
+	out := whyText(t, c, id)
 	t.Log(out)
 	for _, want := range []string{pattern, `executor 0 on \S+ \(worker-1\)`} {
 		if !regexp.MustCompile(want).MatchString(out) {

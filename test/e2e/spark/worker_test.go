@@ -69,8 +69,8 @@ func TestSparkResources_ReachTheExecutor(t *testing.T) {
 		disks := []string{t.TempDir(), t.TempDir()}
 		script := "SPARK_LOCAL_DIRS=" + strings.Join(disks, ",") + "\nFROM_SCRIPT=worker\nOVERRIDDEN=worker\n"
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, script))
-		chosen := c.RestartWith(t, c.Workers[1], "--resources", "gpu=4,5", "--label", "rack=a7")
-		c.Run(t, "queues", "set", "etl").WantCode(t, 0)
+		chosen := c.RestartWith(t, c.Workers[1], "--offer-resource", "gpu=4,5", "--label", "rack=a7")
+		c.Run(t, "queue", "set", "etl").WantCode(t, 0)
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
 			"spark.cores.max":                                 "3",
 			"spark.dynamicAllocation.enabled":                 "true", // stage-level scheduling requires it
@@ -208,7 +208,7 @@ func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
 			return ""
 		})
 		old := e2e.RunningExecutors(c.Describe(t, d.App))[0]
-		c.Run(t, "drain", string(old.Worker)).WantCode(t, 0)
+		c.Run(t, "worker", "drain", string(old.Worker)).WantCode(t, 0)
 		e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
 			v := c.Describe(t, d.App)
 			e := v.Executors[slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.ID == old.ID })]
@@ -255,10 +255,8 @@ func TestSparkAllocation_ShuffleService(t *testing.T) {
 		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
 		d.AwaitExecutors(t, 0)
 
-		if out := c.Run(t, "drain", w.ID, "--wait").WantCode(t, 0).Stdout; !strings.Contains(out, "shuffle service serves "+string(d.App)) {
-			t.Errorf("drain does not mention the shuffle data of %s:\n%s", d.App, out)
-		}
-		c.Run(t, "undrain", w.ID).WantCode(t, 0)
+		wantMatches(t, c.Run(t, "worker", "drain", w.ID, "--wait").WantCode(t, 0).Stdout, `shuffle\s+service\s+serves\s+`+string(d.App))
+		c.Run(t, "worker", "undrain", w.ID).WantCode(t, 0)
 
 		first.Signal(t, syscall.SIGKILL)
 		second := awaitShuffleService(t, c, w, 2)
@@ -341,7 +339,7 @@ func TestSparkResources_ClassSharing(t *testing.T) {
 	t.Setenv("PATH", filepath.Dir(fakeNice(t, t.TempDir()))+":"+os.Getenv("PATH"))
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, "# the directory is not empty\n"))
-		sharing := c.RestartWith(t, c.Workers[0], "--spark-class-sharing", "--label", "sharing=on")
+		sharing := c.RestartWith(t, c.Workers[0], e2e.Key("spark.class_sharing", "true"), "--label", "sharing=on")
 		e2e.Eventually(t, 2*e2e.SparkWithin, "the class cache is ready", func() string {
 			log, _ := os.ReadFile(filepath.Join(c.Dir, sharing.Name+".log")) // retried
 			if failure := regexp.MustCompile(`will start without a .*`).Find(log); failure != nil {

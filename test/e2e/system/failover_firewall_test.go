@@ -105,7 +105,7 @@ func TestFailover_PartitionedLeader(t *testing.T) {
 	}
 	e2e.ReportDelays(t, "partition to first successful submit", took)
 	_, v := i.AwaitHealthy(t)
-	for _, a := range v.Apps {
+	for _, a := range v.Jobs {
 		if !acknowledged[a.Name] {
 			t.Errorf("%s (%s) exists but was never acknowledged", a.ID, a.Name)
 		}

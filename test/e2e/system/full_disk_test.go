@@ -89,7 +89,7 @@ func TestFullDisk_Runbook(t *testing.T) {
 	if out := fullDiskStep(t, c, "## 2. Find what uses the space", masterDisk); !strings.Contains(out, masterDisk.Filler()) {
 		t.Errorf("the runbook does not find the filler:\n%s", out)
 	}
-	if out := c.Run(t, "why", string(waiting[0])).Stdout; !strings.Contains(out, "no space left on device") {
+	if out := c.Run(t, "why", "-o", "wide", string(waiting[0])).Stdout; !strings.Contains(out, "no space left on device") {
 		t.Errorf("hearth why does not name the fault:\n%s", out)
 	}
 	master.Proc.Kill9(t) // it must be able to start with a full disk
@@ -191,7 +191,7 @@ func TestFullDisk_UploadsLeaveRoomForRaft(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
 	// With tokens, one user would reach their quota before the space that is kept for Raft.
-	master, _ := c.MoveToVolume(t, c.RestartWith(t, c.Masters[0], "--upload-user-quota", "0"), 64)
+	master, _ := c.MoveToVolume(t, c.RestartWith(t, c.Masters[0], e2e.Key("uploads.user_quota", "0")), 64)
 	path := filepath.Join(t.TempDir(), "data")
 	submit := func(mib int) e2e.Result {
 		if err := os.WriteFile(path, make([]byte, mib<<20), 0o600); err != nil {

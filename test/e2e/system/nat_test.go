@@ -230,7 +230,7 @@ func (h *natNetwork) checkDrivers(t testing.TB, c *e2e.Container) {
 	if !strings.Contains(r.Stdout, "task 1\n") || !strings.Contains(r.Stdout, "task 2\n") {
 		t.Errorf("a driver in a container printed %q", r.Stdout)
 	}
-	r = h.outside(t, "driver", "submit", "--wait", "--memory", "64m", "--", e2e.Binary, "run", "--memory", "64m",
+	r = h.outside(t, "submit", "--deploy-mode", "cluster", "--wait", "--memory", "64m", "--", e2e.Binary, "run", "--memory", "64m",
 		"--", "echo", "task {}", ":::", "3", "4").WantCode(t, 0)
 	out := h.outside(t, "logs", "--stdout", strings.TrimSpace(r.Stdout)).WantCode(t, 0).Stdout
 	if !strings.Contains(out, "task 3\n") || !strings.Contains(out, "task 4\n") {
@@ -272,7 +272,7 @@ func TestNAT_AdvertisedNames(t *testing.T) {
 // link matches absolute links in the web UI.
 var link = regexp.MustCompile(`href="(https?://[^"]+)"`)
 
-// links follows the links on a master's overview page from the client machine.
+// links follows the links on the page that lists the masters, from the client machine.
 func (h *natNetwork) links(t *testing.T, m *e2e.Container) {
 	t.Helper()
 	if e2e.Secure() {
@@ -286,7 +286,8 @@ func (h *natNetwork) links(t *testing.T, m *e2e.Container) {
 		}
 		return string(out)
 	}
-	page := get("http://" + m.Host() + ":8080/")
+	page := get("http://" + m.Host() + ":8080/masters")
+	page, _, _ = strings.Cut(page, "<footer>") // it links to the documentation
 	found := link.FindAllStringSubmatch(page, -1)
 	if len(found) == 0 {
 		t.Errorf("the page has no links: %s", e2e.Clip(page))

@@ -230,7 +230,7 @@ func TestPowerLoss_WorkerRepeatsNoLaunch(t *testing.T) {
 	worker := c.Workers[0]
 	starts := filepath.Join(t.TempDir(), "starts")
 	script := fmt.Sprintf("kill -STOP %d; echo started >>%s; exec sleep 600", worker.Proc.PID, starts)
-	r := c.Run(t, "driver", "submit", "--memory", "64m", "--", "sh", "-c", script).WantCode(t, 0)
+	r := c.Run(t, "submit", "--deploy-mode", "cluster", "--memory", "64m", "--", "sh", "-c", script).WantCode(t, 0)
 	driver := strings.TrimSpace(r.Stdout)
 	e2e.Eventually(t, e2e.SettleWithin, "the driver has started", func() string {
 		if text, _ := os.ReadFile(starts); len(text) == 0 {

@@ -80,7 +80,8 @@ func TestWorker_RunsWorkAsOwner(t *testing.T) {
 		WantCode(t, 0)
 
 	fetch := []string{
-		"driver", "submit", "--wait", "--memory", "64m", "--artifact", fmt.Sprintf("file://%s#sha256=%x", file, sha256.Sum256([]byte("data\n"))),
+		"submit", "--deploy-mode", "cluster", "--wait", "--memory", "64m",
+		"--artifact", fmt.Sprintf("file://%s#sha256=%x", file, sha256.Sum256([]byte("data\n"))),
 		"--", "sh", "-ec", "cat file; " + c.Binary + " submit --wait --private-dir --memory 64m -- cat " + file,
 	}
 	c.As(t, ann, fetch...).WantCode(t, 0)
@@ -91,7 +92,7 @@ func TestWorker_RunsWorkAsOwner(t *testing.T) {
 	for _, r := range []e2e.Result{
 		submit(system, "true", "--wait", "--completions", "10000"),
 		submit(system, "true", "--wait", "--service", "--executors", "2"),
-		c.As(t, system, "driver", "submit", "--wait", "--supervise", "--memory", "64m", "--", "true"),
+		c.As(t, system, "submit", "--deploy-mode", "cluster", "--wait", "--supervise", "--memory", "64m", "--", "true"),
 		c.As(t, system, "run", "--private-dir", "true", ":::", "1"),
 	} {
 		if r.WantStderr(t, `"daemon"`, "system account"); r.Code == 0 {
@@ -102,7 +103,7 @@ func TestWorker_RunsWorkAsOwner(t *testing.T) {
 
 func TestWorker_Sandbox(t *testing.T) {
 	t.Setenv("TMPDIR", "/tmp") // for the binary and the work directory
-	c := newUnprivileged(t, "--run-as", "nobody", "--shared-account", "--sandbox")
+	c := newUnprivileged(t, "--run-as", "nobody", "--shared-account", e2e.Key("worker.sandbox", "true"))
 	c.Run(t, "run", "--private-dir", "--require", model.CapabilitySandbox+"=true",
 		`touch /tmp/{} /var/tmp/{} /dev/shm/{} $HEARTH_LOCAL_DIRS/{} && test ! -e $TMPDIR/{} && test ! -e /proc/1`, ":::", "own").WantCode(t, 0)
 
@@ -128,7 +129,7 @@ func TestWorker_DownloadsAsOwner(t *testing.T) {
 	}))
 	defer server.Close()
 	artifact := fmt.Sprintf("%s/empty#sha256=%x", server.URL, sha256.Sum256(nil))
-	c.Run(t, "driver", "submit", "--wait", "--memory", "64m", "--artifact", artifact, "--", "true").WantCode(t, 0)
+	c.Run(t, "submit", "--deploy-mode", "cluster", "--wait", "--memory", "64m", "--artifact", artifact, "--", "true").WantCode(t, 0)
 }
 
 func TestWorker_RunAs(t *testing.T) {
@@ -169,7 +170,7 @@ func (c unprivileged) programs(t *testing.T) {
 	if err := errors.Join(os.WriteFile(program, []byte(e2e.ReadText(t, e2e.Binary)), 0o600), os.Chmod(program, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	c.Run(t, "driver", "submit", "--wait", "--memory", "256m", "--artifact", "file://"+program+"#name=bin/hearth", "--",
+	c.Run(t, "submit", "--deploy-mode", "cluster", "--wait", "--memory", "256m", "--artifact", "file://"+program+"#name=bin/hearth", "--",
 		"sh", "-exc", `test $(id -un) = nobody; bin/hearth run --private-dir true ::: 1 2; rm bin/hearth`).WantCode(t, 0)
 	cached, err := filepath.Glob(filepath.Join(c.work, "artifacts", "*"))
 	if err != nil || len(cached) != 1 {
@@ -187,7 +188,7 @@ test -z "$(find "$(dirname "$DATA")" -name '*key*' -readable)"`)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := c.Run(t, "driver", "submit", "--wait", "--memory", "64m",
+	r := c.Run(t, "submit", "--deploy-mode", "cluster", "--wait", "--memory", "64m",
 		"--artifact", fmt.Sprintf("file://%s#sha256=%x", private, sha256.Sum256(data)), "--", "true")
 	if v := c.Driver(t, strings.TrimSpace(r.Stdout)); !strings.Contains(v.Reason, "permission denied") {
 		t.Errorf("a driver with a private worker file as its artifact is %s (%s)", v.State, v.Reason)
@@ -272,7 +273,8 @@ func (c unprivileged) keys(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Hearth(t, "worker", "--run-as", "nobody", "--data-dir", filepath.Join(c.open, "data2"), "--work-dir", filepath.Join(c.open, "work2"),
-		"--tls-dir", tlsDir, "--gossip-key-file", gossipKey, "--masters", c.MasterList, "--grpc-port", "0", "--serf-port", "0", "--http-port", "0",
-	).WantStderr(t, "the user can read "+gossipKey, "the user can read "+tlsKey)
+	e2e.StartHearth(t, []string{e2e.Key("gossip.key_file", gossipKey)}, "",
+		"worker", "--run-as", "nobody", "--data-dir", filepath.Join(c.open, "data2"), "--work-dir", filepath.Join(c.open, "work2"),
+		"--tls-dir", tlsDir, "--masters", c.MasterList, "--grpc-port", "0", "--serf-port", "0", "--http-port", "0",
+	).Wait(t).WantStderr(t, "the user can read "+gossipKey, "the user can read "+tlsKey)
 }

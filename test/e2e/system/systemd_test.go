@@ -36,10 +36,10 @@ const (
 const installScript = `
 dpkg -i hearth.deb
 cd /etc/hearth
-hearth ca init ca
-hearth ca issue --role master --name m --san 127.0.0.1 --out master-tls
-hearth ca issue --role worker --name w --san 127.0.0.1 --out worker-tls
-hearth ca issue --role client --name me
+hearth operator ca init ca
+hearth operator ca issue master/m --san 127.0.0.1 --out master-tls
+hearth operator ca issue worker/w --san 127.0.0.1 --out worker-tls
+hearth operator ca issue client/me
 chown -R hearth-master: master-tls
 cat >master.hcl <<END
 tls { dir = "/etc/hearth/master-tls" }
@@ -107,7 +107,7 @@ func (in installation) run(t *testing.T, args ...string) e2e.Result {
 func (in installation) awaitWorker(t *testing.T) {
 	t.Helper()
 	e2e.Eventually(t, emulatedWithin, "the worker is alive", func() string {
-		if r := in.run(t, "workers"); !strings.Contains(r.Stdout, string(model.WorkerAlive)) {
+		if r := in.run(t, "worker", "list"); !strings.Contains(r.Stdout, string(model.WorkerAlive)) {
 			return "not in: " + r.Stdout + r.Stderr
 		}
 		return ""
@@ -120,7 +120,7 @@ func (in installation) awaitRunning(t *testing.T, app model.JobID, id model.Exec
 	var pid int
 	e2e.Eventually(t, emulatedWithin, fmt.Sprintf("executor %d runs", id), func() string {
 		var v api.JobView
-		in.run(t, "app", string(app), "-o", "json").Decode(t, &v)
+		in.run(t, "job", "show", string(app), "-o", "json").Decode(t, &v)
 		for _, e := range v.Executors {
 			if e.ID == id && e.State == model.ExecutorRunning {
 				pid = e.PID
@@ -160,7 +160,7 @@ func TestSystemd_ExecutorMemoryLimit(t *testing.T) {
 
 func TestSystemd_GreedyJobsHarmNobody(t *testing.T) {
 	in := install(t)
-	if out := in.run(t, "workers").Stdout; strings.Contains(out, model.Capabilities()[model.CapabilityMemoryLimit]) {
+	if out := in.run(t, "worker", "list", "-o", "wide").Stdout; strings.Contains(out, model.Capabilities()[model.CapabilityMemoryLimit]) {
 		t.Fatal(out)
 	}
 	job := func(script string) e2e.Result {
@@ -208,7 +208,7 @@ func TestSystemd_TaskCannotReadMasterSecrets(t *testing.T) {
 func (in installation) as(t *testing.T, name string) installation {
 	t.Helper()
 	token := filepath.Join(t.TempDir(), "token")
-	in.run(t, "token", "create", "--role", "submitter", "--name", name, "--out", token).WantCode(t, 0)
+	in.run(t, "operator", "token", "create", "--role", "submitter", "--user", name, "--out", token).WantCode(t, 0)
 	return installation{append(slices.Clone(in.env), config.EnvTokenFile+"="+token)}
 }
 
@@ -270,7 +270,7 @@ func TestSystemd_ExecutorsSurviveReloadAndUpgrade(t *testing.T) {
 		"systemctl reload hearth-master",
 		"systemctl restart hearth-master",
 		"dpkg -i hearth.deb",
-		"hearth worker stop --keep --window 5m --data-dir " + workerData + "; systemctl start " + workerUnit,
+		"hearth worker stop --keep-executors --window 5m --data-dir " + workerData + "; systemctl start " + workerUnit,
 		"systemctl reload " + workerUnit,
 	} {
 		t.Log(script)

@@ -48,7 +48,8 @@ func newPythonWorker(t *testing.T) pythonWorker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pythonWorker{newUnprivileged(t, "--shared-account=false", "--sandbox", "--uv", uv, "--python-index", index), requirements}
+	keys := []string{e2e.Key("worker.sandbox", "true"), e2e.Key("worker.uv", uv), e2e.Key("worker.python_index", index)}
+	return pythonWorker{newUnprivileged(t, append(keys, "--shared-account=false")...), requirements}
 }
 
 // loginUser runs commands with a login.
@@ -137,7 +138,7 @@ func (c pythonWorker) plant(t *testing.T, thief loginUser) int {
 	const stubborn = `trap '' TERM; exec sleep 602`
 	hidden := thief.script("--detach --kill-grace 10m", stubborn).App(t)
 	thief.script("--detach --kill-grace 10m", stubborn)
-	thief.run("", "driver", "submit", "--supervise", "--kill-grace", "10m", "--memory", "64m", "--", "sh", "-c", stubborn).WantCode(t, 0)
+	thief.run("", "submit", "--deploy-mode", "cluster", "--supervise", "--kill-grace", "10m", "--memory", "64m", "--", "sh", "-c", stubborn).WantCode(t, 0)
 	e2e.Eventually(t, e2e.SettleWithin, "the thief's processes ignore SIGTERM", func() string {
 		if got := fmt.Sprint(processesOf(t, uid)); strings.Count(got, "sleep 602") != 3 || strings.Contains(got, "trap") {
 			return got
@@ -204,12 +205,12 @@ func TestUserRemove_ReachesAWorkerThatWasCutOff(t *testing.T) {
 	worker.Stop(t)
 	c.Run(t, "user", "remove", name, "--yes", "--timeout", "3s").WantStderr(t, "may still run", worker.ID, "incomplete")
 	c.AwaitWorker(t, worker, model.WorkerUnreachable)
-	c.Run(t, "drain", "--dead", worker.ID).WantCode(t, 0)
+	c.Run(t, "worker", "drain", "--dead", worker.ID).WantCode(t, 0)
 	if out := c.Run(t, "user", "remove", name, "--yes").WantCode(t, 0).Stdout; !strings.Contains(out, "except on "+worker.ID) {
 		t.Errorf("got %q, want the DEAD worker named", out)
 	}
 	worker.Cont(t)
-	c.Run(t, "undrain", worker.ID).WantCode(t, 0)
+	c.Run(t, "worker", "undrain", worker.ID).WantCode(t, 0)
 	c.wantCleanStart(t, name)
 	if left := processesOf(t, uid); len(left) > 0 {
 		t.Errorf("the thief still runs %q", left)

@@ -107,7 +107,7 @@ func checkKnownLoad(t *testing.T, run hearthCLI, hasCgroups bool) {
 		return ""
 	})
 	view := func() (v api.JobView) {
-		run(t, "app", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
+		run(t, "job", "show", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
 		return v
 	}
 	asked := time.Now()

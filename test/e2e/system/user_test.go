@@ -15,7 +15,7 @@ import (
 
 func TestUser_WorksWithoutHomeUntilRemoved(t *testing.T) {
 	t.Setenv(e2e.SecureVariable, "1")
-	c := newUnprivileged(t, "--shared-account=false", "--sandbox")
+	c := newUnprivileged(t, "--shared-account=false", e2e.Key("worker.sandbox", "true"))
 	home := filepath.Join(c.open, "home") // which her account on the worker cannot enter
 	if err := os.Mkdir(home, 0o700); err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func TestUser_WorksWithoutHomeUntilRemoved(t *testing.T) {
 		}
 	}
 
-	driver := strings.TrimSpace(ann(home, "driver", "submit", "--supervise", "--", "sleep", "600").WantCode(t, 0).Stdout)
+	driver := strings.TrimSpace(ann(home, "submit", "--deploy-mode", "cluster", "--supervise", "--", "sleep", "600").WantCode(t, 0).Stdout)
 	c.Run(t, "user", "remove", "test-ann", "--yes", "--timeout", "2m").WantCode(t, 0).WantStderr(t, driver)
 	if got := c.Driver(t, driver).State; got != driverstate.Killed {
 		t.Errorf("after the removal, her driver is %s", got)

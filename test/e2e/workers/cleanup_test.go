@@ -101,7 +101,7 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer cancel()
-	r, err := c.Client.Jobs(ctx, api.JobsRequest{Ended: true})
+	r, err := e2e.AppRecords(ctx, c.Client, api.JobsRequest{All: true})
 	if err != nil {
 		t.Fatal(err)
 	}

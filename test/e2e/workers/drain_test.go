@@ -41,7 +41,7 @@ func TestDrain_BusyWorker(t *testing.T) {
 	if len(on(v, w.ID)) == 0 {
 		t.Fatalf("nothing runs on %s", w.ID)
 	}
-	cmd := c.Start(t, "drain", w.ID, "--reason", "new memory", "--wait", "--timeout", "60s")
+	cmd := c.Start(t, "worker", "drain", w.ID, "--reason", "new memory", "--wait", "--timeout", "60s")
 	e2e.Eventually(t, e2e.SettleWithin, "all four executors run on the other worker", func() string {
 		v = c.Describe(t, app)
 		alive := 0
@@ -58,9 +58,9 @@ func TestDrain_BusyWorker(t *testing.T) {
 		}
 		return ""
 	})
-	r := cmd.Wait(t).WantCode(t, 0)
-	if !strings.Contains(r.Stdout, "DRAINED") || !strings.Contains(r.Stdout, "new memory") {
-		t.Errorf("drain --wait printed:\n%s", r.Stdout)
+	printed := strings.Join(strings.Fields(cmd.Wait(t).WantCode(t, 0).Stdout), " ") // the reason may be wrapped
+	if !strings.Contains(printed, "DRAINED") || !strings.Contains(printed, "new memory") {
+		t.Errorf("drain --wait printed: %s", printed)
 	}
 	if v.Failures != 0 {
 		t.Errorf("%d failures are counted", v.Failures)
@@ -73,13 +73,13 @@ func TestDrain_BusyWorker(t *testing.T) {
 	if err := os.WriteFile(script, []byte("#!/bin/sh\necho '{\"name\": \"gpu\", \"addresses\": [\"0\", \"1\"]}'\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	c.WorkerArgs = []string{"--discovery", "gpu=" + script, "--label", "disk=ssd"}
+	c.WorkerArgs = []string{e2e.Key("worker.discovery", "gpu="+script), "--label", "disk=ssd"}
 	w = c.Restart(t, w)
 	if x := awaitWorkerState(t, c, w.ID, model.WorkerDrained); x.CoresFree != 0 || len(x.Resources["gpu"]) != 2 ||
 		x.Labels["disk"] != "ssd" || x.Drain == nil || x.Drain.Reason != "new memory" {
 		t.Errorf("the worker came back as %+v", x)
 	}
-	c.Run(t, "undrain", w.ID).WantCode(t, 0)
+	c.Run(t, "worker", "undrain", w.ID).WantCode(t, 0)
 	if x := awaitWorkerState(t, c, w.ID, model.WorkerAlive); x.CoresFree != 4 {
 		t.Errorf("%d free cores, want 4", x.CoresFree)
 	}
@@ -111,7 +111,7 @@ func TestDrain_BusyWorker(t *testing.T) {
 	none := c.Run(t, "submit", "--service", "--require", "disk=hdd", "--detach", "--", "sleep", "600").WantCode(t, 0).App(t)
 
 	// The worker drains itself. Executors that cannot move are killed at the deadline.
-	c.Control(t, w, "decommission", "--deadline", "3s", "--reason", "power").WantCode(t, 0)
+	c.Control(t, w, "drain", "--self", "--deadline", "3s", "--reason", "power").WantCode(t, 0)
 	x := awaitWorkerState(t, c, w.ID, model.WorkerDrained)
 	if x.Drain == nil || x.Drain.Reason != "power" || x.Drain.By != w.ID {
 		t.Errorf("drain = %+v, want one requested by the worker", x.Drain)

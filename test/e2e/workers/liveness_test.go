@@ -60,7 +60,7 @@ func newImpatientCluster(t *testing.T, s e2e.Size) *e2e.Cluster {
 	old.Proc.Signal(t, syscall.SIGTERM)
 	old.Proc.AwaitEnd(t, e2e.SettleWithin)
 	e2e.NewReservation(t).Keep(t, old)
-	old.Flags = []string{"--worker-unreachable-timeout", workerTimeout.String()}
+	old.Flags = []string{e2e.Key("scheduler.worker_unreachable_timeout", workerTimeout.String())}
 	c.AwaitReady(t, c.LaunchOnSamePorts(t, old))
 	for _, w := range c.Workers {
 		e2e.Eventually(t, e2e.SettleWithin, w.Name+" has reconnected", func() string {

@@ -46,7 +46,7 @@ func TestPython_AcceptsWhatPipAccepts(t *testing.T) {
 	index, untrusted := httptest.NewServer(http.HandlerFunc(c.serve)), httptest.NewTLSServer(http.HandlerFunc(c.serve))
 	defer index.Close()
 	defer untrusted.Close()
-	c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--python-index", index.URL+"/lib")
+	c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", index.URL+"/lib"))
 	c.publish(t, "3.0rc1")
 	_, digest := c.publish(t, "1.0")
 	c.write(t, "pins.txt", "lib<2\nother==1")

@@ -68,8 +68,8 @@ func TestPython_IndexBehindProxyAndCompanyCA(t *testing.T) {
 	defer proxy.Close()
 
 	const withStore = "#!/bin/sh\nexec unshare --mount sh -ec 'mount --bind %s/store /etc/ssl/certs; exec %s \"$@\"' uv \"$@\""
-	c.RestartWith(t, c.Workers[0], "--python-index", "https://index.invalid/lib",
-		"--uv", c.write(t, "uv", fmt.Sprintf(withStore, c.dir, e2e.UV(t))),
+	c.RestartWith(t, c.Workers[0], e2e.Key("worker.python_index", "https://index.invalid/lib"),
+		e2e.Key("worker.uv", c.write(t, "uv", fmt.Sprintf(withStore, c.dir, e2e.UV(t)))),
 		"--config", c.write(t, "worker.hcl", fmt.Sprintf("network {\nhttps_proxy = %q\n}", proxy.URL)))
 	c.submit(t, "submit --wait", "lib", "python -m lib").WantCode(t, 0)
 }

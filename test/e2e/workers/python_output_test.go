@@ -16,7 +16,7 @@ func TestPython_PrintsWithoutDelay(t *testing.T) {
 	t.Setenv("PYTHONUNBUFFERED", "")
 	const script = "import signal; print('first line'); signal.pause()"
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1, Cores: 2})
-	for _, command := range []string{"submit", "submit --service", "submit --executors 2 --min-executors 2", "driver submit"} {
+	for _, command := range []string{"submit", "submit --service", "submit --executors 2 --min-executors 2", "submit --deploy-mode cluster"} {
 		out := c.Run(t, append(strings.Fields(command), "--", "python3", "-c", script)...).WantCode(t, 0).Stdout
 		id := regexp.MustCompile(`(app|driver)-\S+`).FindString(out)
 		e2e.Eventually(t, e2e.CommandTimeout, command+" shows the line", func() string {

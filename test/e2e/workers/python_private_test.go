@@ -27,7 +27,7 @@ const (
 // newPrivateIndex returns a cluster with the secret "password", and the address of a server that needs it.
 func newPrivateIndex(t *testing.T) (c pythonCluster, addr string) {
 	t.Helper()
-	c = newPythonCluster(t, 1, "--python-index", "https://index.invalid", "--shared-secrets")
+	c = newPythonCluster(t, 1, e2e.Key("worker.python_index", "https://index.invalid"), e2e.Key("worker.shared_secrets", "true"))
 	index := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "lib" || password != indexPassword {
 			w.Header().Set("WWW-Authenticate", "Basic")
@@ -85,7 +85,8 @@ func TestPython_AnyPasswordInEveryPlace(t *testing.T) {
 	server, wheel := "http://lib:${TOKEN}@"+addr, "/lib/lib-1.0-py3-none-any.whl"
 	const token = "--secret TOKEN=password"
 	const named = "--env UV_DEFAULT_INDEX=corp=http://%s --secret UV_INDEX_CORP_USERNAME=user --secret UV_INDEX_CORP_PASSWORD=password"
-	c.RestartWith(t, c.Workers[0], "--uv", e2e.UV(t), "--shared-secrets") // without an index, which would override the variable
+	// Without an index, which would override the variable.
+	c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.shared_secrets", "true"))
 	for _, tc := range []struct{ name, flags, text string }{
 		{"extra index", token, "-i " + "http://" + addr + "/none\n--extra-index-url " + server + "\nlib"},
 		{"links", token, "--no-index\n-f " + server + "/lib/\nlib"},

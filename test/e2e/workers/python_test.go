@@ -42,7 +42,7 @@ func newPythonCluster(t *testing.T, workers int, flags ...string) pythonCluster 
 	c.publish(t, "2.0")
 	for i, resolution := range []string{"highest", "lowest"}[:workers] {
 		wrapper := c.write(t, resolution, fmt.Sprintf(uvWrapper, resolution, uv, c.dir))
-		c.RestartWith(t, c.Workers[i], append([]string{"--uv", wrapper, "--python-index", c.dir}, flags...)...)
+		c.RestartWith(t, c.Workers[i], append([]string{e2e.Key("worker.uv", wrapper), e2e.Key("worker.python_index", c.dir)}, flags...)...)
 	}
 	return c
 }
@@ -116,7 +116,7 @@ func TestPython_FirstLockWinsAndEachWorkerBuildsOnce(t *testing.T) {
 	app := c.submit(t, "submit --executors 4 --completions 6", "lib", script).WantCode(t, 0).App(t)
 	c.awaitLines(t, "pip compile", 2)
 	e2e.Eventually(t, e2e.CommandTimeout, "why shows the preparation", func() string {
-		if why := c.Run(t, "why", string(app)).Stdout; !strings.Contains(why, model.PreparingPython) {
+		if why := c.Run(t, "why", "-o", "wide", string(app)).Stdout; !strings.Contains(why, model.PreparingPython) {
 			return "got " + why
 		}
 		return ""
@@ -138,7 +138,7 @@ func TestPython_LockFilesAndErrors(t *testing.T) {
 	c := newPythonCluster(t, 1)
 	const message = "lbi was not found"
 	c.submit(t, "submit --wait --retries 5", "lbi", "true").WantCode(t, 1).WantStderr(t, message)
-	c.submit(t, "driver submit --wait --supervise", "lbi", "true").WantCode(t, 1).WantStderr(t, message)
+	c.submit(t, "submit --deploy-mode cluster --wait --supervise", "lbi", "true").WantCode(t, 1).WantStderr(t, message)
 	c.awaitLines(t, "pip compile", 2)
 
 	path, digest := c.publish(t, "1.5")
@@ -150,12 +150,13 @@ func TestPython_LockFilesAndErrors(t *testing.T) {
 		c.submit(t, "submit --wait", strings.Replace(lock, digest, strings.Repeat("0", 64), 1), "true").WantCode(t, 1).WantStderr(t, "Hash mismatch")
 		c.submit(t, "submit --wait", lock, "python -m lib | grep 1.5").WantCode(t, 0)
 	}
-	c.submit(t, "driver submit --wait --python 3.99 --env UV_PYTHON_DOWNLOADS=never", "lib", "true").WantCode(t, 1).WantStderr(t, "Python 3.99")
+	c.submit(t, "submit --deploy-mode cluster --wait --python 3.99 --env UV_PYTHON_DOWNLOADS=never", "lib", "true").
+		WantCode(t, 1).WantStderr(t, "Python 3.99")
 }
 
 func TestPython_InterruptedBuildAndEviction(t *testing.T) {
 	testtier.Long(t)
-	c := newPythonCluster(t, 1, "--python-cache", "0")
+	c := newPythonCluster(t, 1, e2e.Key("worker.python_cache", "0"))
 	record := `python -m lib; echo "$VIRTUAL_ENV" >>` + c.dir + "/out; "
 	user := c.submit(t, "submit", "lib==1.0", record+"until [ -e "+c.dir+"/end ]; do sleep 0.05; done; python -m lib").WantCode(t, 0).App(t)
 	c.awaitLines(t, "out", 1)
@@ -205,7 +206,7 @@ func TestPython_WhyNamesUV(t *testing.T) {
 	t.Setenv("PATH", "/nonexistent")
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
 	app := c.Run(t, "submit", "--detach", "--python", "3.12", "--", "true").WantCode(t, 0).App(t)
-	if why := c.Run(t, "why", string(app)).Stdout; !strings.Contains(why, "install uv") {
+	if why := c.Run(t, "why", "-o", "wide", string(app)).Stdout; !strings.Contains(why, "install uv") {
 		t.Errorf("got %q, want advice to install uv", why)
 	}
 }

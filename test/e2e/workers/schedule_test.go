@@ -28,7 +28,7 @@ func TestSchedule_MaxCoresAndExecutorCores(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 4, Cores: 16})
 	for _, spread := range []string{"true", "false"} {
 		c.Run(t, "settings", "set", "spread_out_apps="+spread).WantCode(t, 0)
-		r := c.Run(t, "submit", "--service", "--max-cores", "48", "--executor-cores", "16", "--", "sleep", "600").WantCode(t, 0)
+		r := c.Run(t, "submit", "--service", "--max-cores", "48", "--cores", "16", "--", "sleep", "600").WantCode(t, 0)
 		app := r.App(t)
 		v := c.AwaitRunning(t, app, 3)
 		for _, e := range e2e.LiveExecutors(v) {
@@ -52,9 +52,9 @@ func TestSchedule_MaxCoresAndExecutorCores(t *testing.T) {
 
 func TestSchedule_FreedCoresAreReusedPromptly(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 4, Cores: 8})
-	first := c.Run(t, "submit", "--service", "--max-cores", "4", "--executor-cores", "4", "--", "sleep", "600").WantCode(t, 0).App(t)
+	first := c.Run(t, "submit", "--service", "--max-cores", "4", "--cores", "4", "--", "sleep", "600").WantCode(t, 0).App(t)
 	c.AwaitRunning(t, first, 1)
-	second := c.Run(t, "submit", "--service", "--max-cores", "24", "--executor-cores", "6", "--", "sleep", "600").WantCode(t, 0).App(t)
+	second := c.Run(t, "submit", "--service", "--max-cores", "24", "--cores", "6", "--", "sleep", "600").WantCode(t, 0).App(t)
 	v := c.AwaitRunning(t, second, 3)
 	if on := perWorker(v); len(on) != 3 || v.Cores != 18 {
 		t.Errorf("the second application is on %v with %d cores, want 3 workers and 18 cores", on, v.Cores)

@@ -21,7 +21,7 @@ func TestSickWorker_IsSetAside(t *testing.T) {
 	spec := e2e.CommandSpec("job", 1, "sh", "-c", `[ "$HEARTH_WORKER_ID" != "$0" ] || cat /private/input`, sick)
 	spec.Kind, spec.Completions = model.KindBatch, 1
 	for _, together := range []int{1, testtier.Size(30, 300)} {
-		c.Run(t, "undrain", sick).WantCode(t, 0)
+		c.Run(t, "worker", "undrain", sick).WantCode(t, 0)
 		failed := 0
 		for n := 0; n < 30; {
 			var apps []model.JobID
@@ -49,11 +49,11 @@ func TestSickWorker_IsSetAside(t *testing.T) {
 
 func wantShownAsSetAside(t *testing.T, c *e2e.Cluster, sick string) {
 	t.Helper()
-	waiting := c.Run(t, "submit", "--detach", "--service", "--executors", "3", "--executor-cores", "4", "--", "sleep", "600").App(t)
+	waiting := c.Run(t, "submit", "--detach", "--service", "--executors", "3", "--cores", "4", "--", "sleep", "600").App(t)
 	e2e.Eventually(t, e2e.SettleWithin, "the evidence is shown", func() string {
 		for where, text := range map[string]string{
 			"alarms": fmt.Sprint(c.Status(t).Alarms), "web UI": c.Masters[0].Page(t, "/workers/"+sick),
-			"workers": c.Run(t, "workers").Stdout, "why": c.Run(t, "why", string(waiting)).Stdout,
+			"workers": c.Run(t, "worker", "list", "-o", "wide").Stdout, "why": c.Run(t, "why", "-o", "wide", string(waiting)).Stdout,
 		} {
 			if !strings.Contains(text, "set aside after quick failures of 2 users") || where != "web UI" && strings.Contains(text, "/private") {
 				return where + ": " + text

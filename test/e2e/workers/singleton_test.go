@@ -95,7 +95,7 @@ func TestSingleton_KillAndDrainWaitForExit(t *testing.T) {
 	c.Run(t, "kill", fmt.Sprintf("%s/0", app)).WantCode(t, 0)
 	second := e2e.LiveExecutors(c.AwaitRunning(t, app, 1))[0]
 	awaitLives(t, path, 2)
-	c.Run(t, "drain", string(second.Worker)).WantCode(t, 0)
+	c.Run(t, "worker", "drain", string(second.Worker)).WantCode(t, 0)
 	c.AwaitRunning(t, app, 1)
 	all := awaitLives(t, path, 3)
 	if len(all) != 3 {

@@ -18,7 +18,7 @@ import (
 func awaitNamed(t *testing.T, c *e2e.Cluster, name, what string, missing func(api.JobView) string) {
 	t.Helper()
 	took := e2e.Eventually(t, e2e.SettleWithin, what, func() string {
-		for _, a := range c.Status(t).Apps {
+		for _, a := range c.Status(t).Jobs {
 			if a.Name == name && !a.Terminal {
 				return missing(c.Describe(t, a.ID))
 			}
@@ -48,7 +48,7 @@ func wantUnreachable(t *testing.T, c *e2e.Cluster, name string, cmd *e2e.Command
 	t.Helper()
 	cmd.Wait(t).WantCode(t, 255).WantStderr(t, "no worker has reached the driver",
 		"cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
-	for _, a := range c.Status(t).Apps {
+	for _, a := range c.Status(t).Jobs {
 		if a.Name == name && !a.Terminal {
 			t.Errorf("%s is still active", a.ID)
 		}
@@ -66,12 +66,12 @@ func TestRun_ContainsFailures(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 3, Cores: 2})
 	failOnFirst := `test $HEARTH_WORKER_ID != ` + c.Workers[0].ID + ` && echo ok #`
 	t.Run("a bad worker", func(t *testing.T) {
-		r := e2e.StartHearth(t, c.Env(c.MasterList), e2e.Numbers(100), "run", "--retries", "2", failOnFirst).Wait(t)
+		r := e2e.StartHearth(t, c.Env(c.MasterList), e2e.Numbers(100), "run", "--retries", "1", failOnFirst).Wait(t)
 		wantLines(t, r.WantCode(t, 0), "ok\n", 100)
 	})
 	t.Run("the only executor moves", func(t *testing.T) {
 		for _, w := range c.Workers[:2] { // it starts on at most one of them
-			c.Run(t, "run", "-j", "1", "--retries", "3", "test $HEARTH_WORKER_ID = "+w.ID+" #", ":::", "1").WantCode(t, 0)
+			c.Run(t, "run", "-j", "1", "--retries", "2", "test $HEARTH_WORKER_ID = "+w.ID+" #", ":::", "1").WantCode(t, 0)
 		}
 	})
 	t.Run("one worker has the directory", func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestSubmit_JobThatKillsItsAncestors(t *testing.T) {
 func TestRun_AllocatesPerTask(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
-	c.RestartWith(t, c.Workers[0], "--resources", "gpu=0,1")
+	c.RestartWith(t, c.Workers[0], "--offer-resource", "gpu=0,1")
 	t.Run("resources", func(t *testing.T) {
 		// A task fails if another holds its GPU, and waits until both GPUs have been used.
 		script := `cd ` + t.TempDir() + `; g=$CUDA_VISIBLE_DEVICES; mkdir lock$g && touch used$g || exit

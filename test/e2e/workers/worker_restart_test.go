@@ -33,7 +33,7 @@ func TestWorkerRestart_KeepsExecutors(t *testing.T) {
 	c.AwaitRunning(t, driver, 1)
 	w := c.Workers[0]
 	e2e.Eventually(t, e2e.SettleWithin, "the driver's own executor runs", func() string {
-		for _, a := range c.Status(t).Apps {
+		for _, a := range c.Status(t).Jobs {
 			if a.ID != app && a.ID != driver && a.Running == 1 {
 				return ""
 			}
@@ -65,9 +65,9 @@ func TestWorkerRestart_KeepsExecutors(t *testing.T) {
 		t.Errorf("its processes have changed (-before +after):\n%s", diff)
 	}
 	after := c.Status(t)
-	for i, a := range after.Apps {
-		if a.ID != before.Apps[i].ID || a.State != before.Apps[i].State || a.Live != before.Apps[i].Live || a.Failures != 0 {
-			t.Errorf("application %+v, was %+v", a, before.Apps[i])
+	for i, a := range after.Jobs {
+		if a.ID != before.Jobs[i].ID || a.State != before.Jobs[i].State || a.Live != before.Jobs[i].Live || a.Failures != 0 {
+			t.Errorf("application %+v, was %+v", a, before.Jobs[i])
 		}
 	}
 
@@ -88,8 +88,8 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 			c.Control(t, w, "restart").WantCode(t, 0)
 			return w
 		},
-		"stop --keep and start": func(t *testing.T, c *e2e.Cluster, w *e2e.Node) *e2e.Node {
-			c.Control(t, w, "stop", "--keep").WantCode(t, 0)
+		"stop --keep-executors and start": func(t *testing.T, c *e2e.Cluster, w *e2e.Node) *e2e.Node {
+			c.Control(t, w, "stop", "--keep-executors").WantCode(t, 0)
 			w.Proc.AwaitEnd(t, e2e.GoneWithin)
 			return c.Restart(t, w)
 		},
@@ -186,7 +186,7 @@ func TestWorkerRestart_NeedsLeaderUnlessForced(t *testing.T) {
 func TestWorkerStop_WaitsForExit(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2})
-	polite := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m",
+	polite := strings.TrimSpace(c.Run(t, "submit", "--deploy-mode", "cluster", "--memory", "64m",
 		"--", "sh", "-c", `trap "exit 0" TERM; echo ready; while sleep 0.1; do :; done`).WantCode(t, 0).Stdout)
 	e2e.Eventually(t, e2e.SettleWithin, "the driver has set its trap", func() string {
 		if out := c.Run(t, "logs", "--stdout", polite).Stdout; out != "ready\n" {
@@ -222,7 +222,7 @@ func TestWorkerRestart_WindowExpires(t *testing.T) {
 	c.AwaitRunning(t, app, 4)
 	w := c.Workers[0]
 	began := time.Now()
-	c.Control(t, w, "stop", "--keep", "--window", "10s").WantCode(t, 0)
+	c.Control(t, w, "stop", "--keep-executors", "--window", "10s").WantCode(t, 0)
 	c.AwaitWorker(t, w, model.WorkerRestarting)
 	c.SameState(t)
 	e2e.Steady(t, 6*time.Second, "the worker stays RESTARTING", func() string {
@@ -264,7 +264,7 @@ func TestWorkerRestart_SIGTERMDuringHandover(t *testing.T) {
 	c.Restart(t, w)
 }
 
-// After `worker stop --keep`, the next start adopts the executors within 5 s. `worker stop` kills
+// After `worker stop --keep-executors`, the next start adopts the executors within 5 s. `worker stop` kills
 // them within 15 s even if they ignore SIGTERM.
 func TestWorkerStop_TimeLimits(t *testing.T) {
 	testtier.Long(t)
@@ -273,11 +273,11 @@ func TestWorkerStop_TimeLimits(t *testing.T) {
 	before := e2e.PIDs(c.AwaitRunning(t, app, 3))
 	w := c.Workers[0]
 
-	c.Control(t, w, "stop", "--keep").WantCode(t, 0)
+	c.Control(t, w, "stop", "--keep-executors").WantCode(t, 0)
 	w.Proc.AwaitEnd(t, e2e.GoneWithin)
 	for id, pid := range before {
 		if e2e.Zombie(pid) {
-			t.Errorf("process %d of executor %d did not survive stop --keep", pid, id)
+			t.Errorf("process %d of executor %d did not survive stop --keep-executors", pid, id)
 		}
 	}
 	began := time.Now()
