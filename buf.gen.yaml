@@ -7,14 +7,12 @@ plugins:
     out: proto
     opt: paths=source_relative
     exclude_types:
-      - hearth.api.v1.Apps # served only over HTTP
-      - hearth.api.v1.Drivers
+      - hearth.api.v1.Jobs # served only over HTTP
       - hearth.api.v1.Schedules
   - local: .cache/tools/bin/protoc-gen-openapiv2
     out: proto
     types:
-      - hearth.api.v1.Apps
-      - hearth.api.v1.Drivers
+      - hearth.api.v1.Jobs
       - hearth.api.v1.Schedules
     strategy: all
     opt:
