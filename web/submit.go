@@ -78,7 +78,8 @@ func checkFields(in *apiv1.SubmitRequest, kind model.Kind) error {
 	what, fields := "a batch job", []protoreflect.Name{"supervise"}
 	if kind == model.KindService {
 		what, fields = "a service", []protoreflect.Name{"supervise", "completions"}
-	} else if kind == model.KindDriver {
+	}
+	if kind == model.KindDriver {
 		what = "a job in cluster mode"
 		fields = []protoreflect.Name{
 			"service", "completions", "executors", "max_cores", "min_executors", "chdir", "prefer",

@@ -61,7 +61,7 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 		s.expect("settings get", cmdutil.ExitOK, "^user.alice.max_cores 8$", "^policy fifo$")
 		s.expect("settings set policy fair", cmdutil.ExitOK, "^set policy$")
 		s.expect("settings set policy user_cores=1", cmdutil.ExitUsage, "NAME=VALUE")
-		s.expect("settings get policy", cmdutil.ExitOK, `\Afair\n\z`)
+		s.expect("settings get policy", cmdutil.ExitOK, `\A(fair)\n\z`)
 		s.expect("settings get -o csv", cmdutil.ExitOK, `\Aname,value$`, "^policy,fair$", "^user.alice.max_cores,8$")
 		s.expect("settings get policy -o csv", cmdutil.ExitOK, `\Aname,value\npolicy,fair\n\z`)
 		s.expect("settings get polcy", cmdutil.ExitFailed, "lists them all")
