@@ -42,14 +42,11 @@ func (c *Client) SubmitJob(ctx context.Context, spec model.JobSpec) (api.SubmitJ
 func (c *Client) SubmitJobWithID(
 	ctx context.Context, requestID string, spec model.JobSpec,
 ) (api.SubmitJobResponse, error) {
-	action := "register application "
-	if spec.IsDriver() {
-		action = "submit driver "
-	} else if spec.Driver == "" {
+	if !spec.IsDriver() && spec.Driver == "" {
 		spec.Driver, spec.Attempt = c.cfg.Driver, c.cfg.Attempt
 	}
 	var out api.SubmitJobResponse
-	err := c.mutate(ctx, action+spec.Name, requestID,
+	err := c.mutate(ctx, "submit job "+spec.Name, requestID,
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
 			out, err = m.SubmitJob(ctx, info, spec)
 			return err

@@ -40,18 +40,18 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 		_, undrain := cl.UndrainWorkers(ctx, api.WorkerChoice{IDs: []string{"worker-none"}})
 		_, keys := cl.ChangeGossipKeys(ctx, api.GossipKeyChange{Action: api.GossipKeyInstall, Key: "short"})
 		for what, err := range map[string]error{
-			"register application": register,
-			"drain workers":        drain,
-			"undrain workers":      undrain,
-			"a gossip key":         keys,
-			"set settings":         cl.SetSettings(ctx, map[string]string{"none": "1"}),
-			"kill application":     cl.KillJob(ctx, "app-20261130061500-0009", "test"),
-			"kill executors":       cl.KillExecutors(ctx, api.KillExecutorsRequest{App: "app-20261130061500-0009", Executors: []model.ExecutorID{0}}),
-			"targets of":           cl.SetTargets(ctx, api.SetTargetsRequest{App: "app-20261130061500-0009", Token: "t", Totals: map[int]int{0: 1}}),
-			"finish application":   cl.FinishApp(ctx, api.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.JobFinished}),
-			"kill driver":          cl.KillJob(ctx, "driver-20261130061500-0009", "test"),
-			"revoke":               cl.RevokeToken(ctx, "none"),
-			"remove master":        cl.RemoveMaster(ctx, "master-2f0c51a9be47"),
+			"submit job":         register,
+			"drain workers":      drain,
+			"undrain workers":    undrain,
+			"a gossip key":       keys,
+			"set settings":       cl.SetSettings(ctx, map[string]string{"none": "1"}),
+			"kill job app-":      cl.KillJob(ctx, "app-20261130061500-0009", "test"),
+			"kill executors":     cl.KillExecutors(ctx, api.KillExecutorsRequest{App: "app-20261130061500-0009", Executors: []model.ExecutorID{0}}),
+			"targets of":         cl.SetTargets(ctx, api.SetTargetsRequest{App: "app-20261130061500-0009", Token: "t", Totals: map[int]int{0: 1}}),
+			"finish application": cl.FinishApp(ctx, api.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.JobFinished}),
+			"kill job driver-":   cl.KillJob(ctx, "driver-20261130061500-0009", "test"),
+			"revoke":             cl.RevokeToken(ctx, "none"),
+			"remove master":      cl.RemoveMaster(ctx, "master-2f0c51a9be47"),
 		} {
 			if err == nil || strings.Count(err.Error(), what) != 1 {
 				t.Errorf("%v: want %q in it once", err, what)
