@@ -252,11 +252,14 @@ func caTable(w io.Writer, shown []ca.CertInfo, now time.Time) error {
 	t := cmdutil.NewTable(w, "FILE", "CLUSTER", "ROLE", "NAME", "HOSTS", "EXPIRES", "VALID UNTIL", "SHA256").
 		WideOnly("VALID UNTIL", "SHA256").Spare("CLUSTER", "HOSTS").Abbreviate("NAME").Shorten("HOSTS")
 	for _, c := range shown {
-		role := c.Role
+		role, name := c.Role, c.Name
 		if c.Authority {
 			role = "CA"
 		}
-		t.Row(c.File, c.Cluster, role, c.Name, strings.Join(c.Hosts, ","),
+		if c.Authority && !cmdutil.IsWide(w) {
+			name = "" // it is long, and repeats the cluster's name
+		}
+		t.Row(c.File, c.Cluster, role, name, strings.Join(c.Hosts, ","),
 			timeLeft(c, now), c.Until.UTC().Format(time.RFC3339), c.SHA256[:16])
 	}
 	return t.Flush()
