@@ -140,7 +140,7 @@ func TestSimWeb_ViewsAgreeOnLeader(t *testing.T) {
 			next := c.AwaitLeader(5*time.Second, leader)
 			c.Until("all masters show the new leader", agreeWithin, func() error {
 				for _, m := range c.Masters() {
-					_, page := get(t, c, m, "/")
+					_, page := get(t, c, m, "/masters")
 					if !regexp.MustCompile(`<tr id="` + string(next.ID()) + `" data-v="leader`).MatchString(page) {
 						return fmt.Errorf("the page of %s has no leader %s", m.Host, next.Host)
 					}
