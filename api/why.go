@@ -163,7 +163,7 @@ const (
 	WhyNext WhyCode = "NEXT"
 	// WhyFirstFailure names the process that failed first, and its host.
 	WhyFirstFailure WhyCode = "FIRST_FAILURE"
-	// WhyCrashing names the latest failure of a supervised driver that runs again; see model.Job.Crashing.
+	// WhyCrashing names the latest failure of a supervised driver or a service; see model.Job.Crashing.
 	WhyCrashing WhyCode = "CRASHING"
 	// WhyTaskFailed names a Spark executor in which a task failed, and its host.
 	WhyTaskFailed WhyCode = "TASK_FAILED"

@@ -37,11 +37,11 @@ func logTailOf(job api.JobView) (logTail, bool) {
 	return logTail{Process: e, Whose: whose, DriverElsewhere: hasDriver}, ok
 }
 
-// tailedExecutor prefers the oldest running executor, so that the choice is stable. Without one it prefers the
-// latest failure, unless the job has recovered from it.
+// tailedExecutor prefers the oldest running executor, so that the choice is stable. Without one, or in a crash
+// loop, it prefers the latest failure, unless the job has recovered from it.
 func tailedExecutor(job api.JobView) (api.ExecutorView, bool) {
 	running := func(e api.ExecutorView) bool { return hasLog(e) && !e.Terminal }
-	if i := slices.IndexFunc(job.Executors, running); i >= 0 && !job.Terminal {
+	if i := slices.IndexFunc(job.Executors, running); i >= 0 && !job.Terminal && !job.Crashing {
 		return job.Executors[i], true
 	}
 	failed := func(e api.ExecutorView) bool { return hasLog(e) && e.Cause == model.CauseApp }

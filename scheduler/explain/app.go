@@ -60,6 +60,9 @@ func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 	if a.Spec.Kind == model.KindSpark && !anyWithNever(reasons, true) {
 		reasons = append(reasons, x.sparkRelease(a.Spec.Require)...)
 	}
+	if a.Spec.LongRunning() && !x.v.BacksOff(a.ID) { // the backoff names the last failure itself
+		reasons = append(reasons, x.crashes(a)...)
+	}
 	reasons = append(reasons, x.borrowing(a)...)
 	reasons = append(reasons, x.portInUse(a)...)
 	if out.Waiting {
@@ -152,7 +155,7 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 		reasons = slices.DeleteFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyBorrowedMemory })
 	}
 	out.Never = out.Waiting && anyWithNever(reasons, true) && !slices.ContainsFunc(reasons, func(r api.WhyReason) bool {
-		return !r.Never && r.Code != api.WhyBorrowing && r.Code != api.WhyPortInUse
+		return !r.Never && r.Code != api.WhyBorrowing && r.Code != api.WhyPortInUse && r.Code != api.WhyCrashing
 	})
 	out.Text = model.TrimReason(join(reasons))
 	if out.Waiting {
@@ -256,6 +259,9 @@ func (x *Explainer) clockTime(leftMs int64) string {
 }
 
 func (x *Explainer) textBackoff(a *model.Job, left int64) string {
+	if a.Crashing(x.v.Tick()) { // Failures omits those before the latest executor that ran for a while
+		return "the job keeps crashing, and is backing off for " + seconds(left) + x.lastFailure(a)
+	}
 	if n := len(a.Failures); n > 0 {
 		text := fmt.Sprintf("the job is backing off for %s after %s within %s",
 			seconds(left), model.Plural(n, "failure"), model.FormatMs(model.FailureWindowMs))

@@ -66,10 +66,10 @@ func nameApplication(id model.JobID, reasons []api.WhyReason) {
 	}
 }
 
-// crashes names the latest failure of a supervised driver that has not been stable since.
-func (x *Explainer) crashes(d *model.Job) []api.WhyReason {
+// crashes names the latest failure of a supervised driver or a service that has not been stable since.
+func (x *Explainer) crashes(j *model.Job) []api.WhyReason {
 	var last *model.Executor
-	for _, e := range d.Finished {
+	for _, e := range j.Finished {
 		if e.Crashed() {
 			last = e
 		}
@@ -77,15 +77,21 @@ func (x *Explainer) crashes(d *model.Job) []api.WhyReason {
 	if last == nil {
 		return nil
 	}
-	what := "failed"
-	if d.Crashing(x.v.Tick()) {
-		what = "keeps crashing, last"
-	} else if x.v.Tick()-last.StateTick >= model.CrashingStableMs+d.Spec.Policy().Failure.DelayMaxMs {
+	crashing := j.Crashing(x.v.Tick())
+	if !crashing && x.v.Tick()-last.StateTick >= model.CrashingStableMs+j.Spec.Policy().Failure.DelayMaxMs {
 		return nil
 	}
-	reason := x.opt.Reader.Reason(api.OwnershipOf(d), last.Failure())
-	what += fmt.Sprintf(" in attempt %d: %s", last.ID, reason)
-	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what)}
+	what := "failed"
+	switch {
+	case j.IsDriver() && crashing:
+		what = fmt.Sprintf("keeps crashing, last in attempt %d", last.ID)
+	case j.IsDriver():
+		what = fmt.Sprintf("failed in attempt %d", last.ID)
+	case crashing:
+		what = "is the latest of several that have crashed"
+	}
+	reason := x.opt.Reader.Reason(api.OwnershipOf(j), last.Failure())
+	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what+": "+reason)}
 }
 
 // process reports a placed driver that is starting or terminating.

@@ -95,6 +95,9 @@ func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*m
 	var exits, tasks []*model.Executor
 	first := "failed first"
 	for _, a := range apps {
+		if !x.opt.Reader.Sees(api.OwnershipOf(a)) { // it may be in another queue than its driver
+			continue
+		}
 		if a.FinishedCount[model.CauseApp]+a.FinishedCount[model.CauseStart]+a.FinishedCount[model.CauseInfra] > 0 {
 			first = "is the first failure still on record"
 		}

@@ -66,6 +66,28 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 	}
 }
 
+// queueGrant lets everyone read the jobs of one queue.
+type queueGrant string
+
+func (q queueGrant) Granted(_ string, _ model.Access, work model.Tenant) bool {
+	return work.Queue == string(q)
+}
+
+func TestOutcome_QuotesNoExecutorOutsideTheGrant(t *testing.T) {
+	for queue, want := range map[string]bool{"etl": true, "hr": false} {
+		s := newState()
+		a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
+		d.State, d.Attempt, d.Reason, d.Spec.Queue = model.JobFailed, 1, "exit code 1", "etl"
+		a.State, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt, a.Spec.Queue = model.JobFailed, model.KindSpark, d.ID, 1, queue
+		a.Finished = []*model.Executor{{Job: a.ID, Worker: "w1", Cause: model.CauseApp, Reason: "exit code 1: salaries"}}
+		bob := api.Reader{Principal: "bob", Role: model.RoleSubmitter, Groups: queueGrant("etl")}
+		got := join(New(s, Options{Reader: bob}).Job(d).Reasons)
+		if strings.Contains(got, "salaries") != want {
+			t.Errorf("application in queue %s: got %q; want the executor's reason: %t", queue, got, want)
+		}
+	}
+}
+
 func TestOutcome_NamesTheFirstFailedAttempt(t *testing.T) {
 	s := newState()
 	d := s.driver("driver-1", 1, 512)
@@ -183,4 +205,25 @@ func TestOutcome_NamesStrandedOutput(t *testing.T) {
 	a.State, d.State = model.JobFinished, model.JobFinished
 	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; other workers have yet to report")
 	want(model.RoleSubmitter, "^$", "^other workers have yet to report")
+}
+
+func TestCrashes_ExplainsAServiceWhetherItRunsOrWaits(t *testing.T) {
+	for _, runs := range []bool{true, false} {
+		s := newState()
+		s.worker("w1", 4, 8192, 0)
+		a := s.app("app-1", 1, 1, 512)
+		a.Spec.Kind = model.KindService
+		for id := range model.ExecutorID(model.CrashingFailures) {
+			a.Finished = append(a.Finished, &model.Executor{
+				Job: a.ID, ID: id, Worker: "w1", Cause: model.CauseApp, ExitCode: 1, Reason: "exit code 1: boom", PlacedTick: s.Tick(), StateTick: s.Tick(),
+			})
+		}
+		if runs {
+			s.run(a, "w1", 1, model.ExecutorRunning)
+		}
+		got := New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(a).Text
+		if want := "crashed: exit code 1: boom; see `hearth logs app-1/2`"; !strings.Contains(got, want) {
+			t.Errorf("runs=%t: got %q, want %q", runs, got, want)
+		}
+	}
 }
