@@ -49,6 +49,9 @@ type DriverView struct {
 	Footprint   FootprintView `json:"footprint"`
 	// HistoryURL is set once terminal. It is that of the driver's last application with an event log.
 	HistoryURL string `json:"history_url"`
+	// EvictedAttempts counts the attempts whose records are gone. Attempt does not tell, because a restore skips
+	// a million numbers. It is not in a list.
+	EvictedAttempts int `json:"evicted_attempts,omitempty"`
 	// Used is that of the running attempt, without the executors.
 	Used UsedView `json:"used"`
 }

@@ -76,8 +76,8 @@ func (t *tx) historyRecordOf(j *model.Job) *model.HistoryRecord {
 		CoreMs: j.EvictedCoreMs, MemoryMiBMs: j.EvictedMemoryMiBMs,
 		FinishedCount: maps.Clone(j.FinishedCount), NextExecutor: j.NextExecutor,
 		Footprint: j.Footprint, EventLogApp: j.EventLogApp(), EventLog: eventLogOf(j),
-		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall, EndedTick: j.EndedTick,
-		ChangeIndex: t.index,
+		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall,
+		SubmittedTick: j.SubmittedTick, EndedTick: j.EndedTick, ChangeIndex: t.index,
 	}
 	addAllocated(&rec.CoreMs, &rec.MemoryMiBMs, j.Finished)
 	if n := len(j.Finished); n > 0 {

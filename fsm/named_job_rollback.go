@@ -41,6 +41,15 @@ func (t *tx) rollBackSchedules(old, now *View) {
 	t.dropStaleHolds()
 }
 
+// keepDueSpansOf carries the due times that have run into a restored backup, even if that lacks their schedule.
+func (t *tx) keepDueSpansOf(now *View) {
+	for later := range now.NamedJobs {
+		for _, span := range later.DueSpans {
+			addDueSpan(t.editNamedJob(later.Key), span)
+		}
+	}
+}
+
 // endPastRuns kills and returns the runs of a restored schedule that have ended since the backup, so that they do not
 // run again. Their entries get the outcomes that now has.
 func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.JobID) {

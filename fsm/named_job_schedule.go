@@ -245,6 +245,7 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	}
 	j := t.editNamedJob(old.Key)
 	t.advance(j, advance)
+	extendDueSpan(j, due)
 	j.Schedule.LastDueWall = due
 	entry := model.Run{State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1}
 	if cause != model.RejectNone {
@@ -261,14 +262,38 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	if i := entryIndex(j, res.Job); i >= 0 {
 		j.Runs[i].Due, j.Runs[i].DueCount = entry.Due, 1
 	}
+	addDueSpan(j, entry.Due)
 	return res
+}
+
+// extendDueSpan extends the span that ends at the schedule's mark, if there is one, to the next due time.
+func extendDueSpan(j *model.NamedJob, due int64) {
+	for i, span := range j.DueSpans {
+		if span.LastWall == j.Schedule.LastDueWall {
+			j.DueSpans[i].LastWall = due
+		}
+	}
+}
+
+// addDueSpan adds a span to j.DueSpans, unless an existing span covers it.
+func addDueSpan(j *model.NamedJob, span model.Span) {
+	covers := func(s model.Span) bool { return s.Contains(span.FirstWall) && s.Contains(span.LastWall) }
+	if slices.ContainsFunc(j.DueSpans, covers) {
+		return
+	}
+	j.DueSpans = append(j.DueSpans, span)
+	slices.SortStableFunc(j.DueSpans, func(a, b model.Span) int { return cmp.Compare(a.FirstWall, b.FirstWall) })
+	if len(j.DueSpans) > model.MaxDueSpans {
+		j.DueSpans = slices.Delete(j.DueSpans, 0, 1)
+	}
 }
 
 // reasonToSkip says why a pending due time must not start a job, or returns model.RejectNone. Such a time can have a
 // run only if the schedule was deleted, which forgets LastDueWall, and was then submitted again.
 func (t *tx) reasonToSkip(j *model.NamedJob, due int64) (cause model.Rejection, reason string) {
-	if i := slices.IndexFunc(j.Runs, func(r model.Run) bool { return r.ID != "" && r.Due.LastWall == due }); i >= 0 {
-		return causeAlreadyRun, fmt.Sprintf("this due time has already run as %s", j.Runs[i].ID)
+	if slices.ContainsFunc(j.DueSpans, func(s model.Span) bool { return s.Contains(due) }) {
+		return causeAlreadyRun, "a deleted schedule of this name has already run for this period; " +
+			"to run it again, use another --name"
 	}
 	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
 		return model.RejectJobActive, fmt.Sprintf("the previous run, %s, is still active", active[0])

@@ -158,11 +158,11 @@ func TestSchedule_MarkNeverDecreases(t *testing.T) {
 	w.nightlyMarkIs(dueAt(9))
 }
 
-func TestSchedule_SubmittedAgainSkipsTheListedRunsOfTheDeletedOne(t *testing.T) {
+func TestSchedule_SubmittedAgainSkipsTheRunsOfTheDeletedOne(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(setSchedule(nightlyDriver(), 0, dueAt(2)))
-	early := w.killJob(w.must(w.runNightly(2)).Job)
+	w.killJob(w.must(w.runNightly(2)).Job)
 	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
 	w.must(changedAt(dueAt(0), setSchedule(nightlyDriver(), 0, dueAt(1))))
 	w.nightlyMarkIs(dueAt(0))
@@ -170,8 +170,33 @@ func TestSchedule_SubmittedAgainSkipsTheListedRunsOfTheDeletedOne(t *testing.T) 
 	w.must(w.runNightly(2))
 	w.must(w.runNightly(3))
 	w.nightlyRunsAre("KILLED 2 x1", "KILLED 1 x1", "SKIPPED 2 x1", "ACTIVE 3 x1")
-	if got, want := w.nightly().Runs[2].Reason, "has already run as "+string(early); !strings.Contains(got, want) {
+	if got, want := w.nightly().Runs[2].Reason, "has already run for this period"; !strings.Contains(got, want) {
 		t.Errorf("the reason is %q, want %q", got, want)
+	}
+}
+
+// More times have run early than Runs can list, and as many again run before the first of them is due.
+func TestSchedule_EarlyRunsAreRememberedLongerThanTheirEntries(t *testing.T) {
+	t.Parallel()
+	const firstEarly, lastEarly = model.MaxRuns + 2, 2*model.MaxRuns + 4
+	w := newCluster(t, "prod")
+	backup := w.v()
+	w.must(setSchedule(nightlyDriver(), 0, dueAt(firstEarly)))
+	for n := firstEarly; n <= lastEarly; n++ {
+		w.killJob(w.must(w.runNightly(n)).Job)
+	}
+	w.must(changeSchedule(model.ScheduleDelete, 0, 0))
+	w.install(w.v().Restored(backup, Rollback{Wall: dueAt(0)}))
+	w.must(changedAt(dueAt(0), setSchedule(nightlyDriver(), 0, dueAt(1))))
+	for n := 1; n <= lastEarly+1; n++ {
+		job := w.must(w.runNightly(n)).Job
+		ranEarly := n >= firstEarly && n <= lastEarly
+		if ranEarly != (job == "") {
+			t.Fatalf("due time %d: got job %q; it has run early: %t", n, job, ranEarly)
+		}
+		if job != "" {
+			w.killJob(job)
+		}
 	}
 }
 

@@ -82,6 +82,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	t.repeatRemovals(v)
 	t.keepEventsOf(v, backup)
 	t.reportLostRuns(v, backup)
+	t.keepDueSpansOf(v)
 	now.tokens.walk(nil, func(tok *model.Token) bool {
 		own := tok.Clone()
 		if own.ExpiresTick != 0 {

@@ -64,6 +64,7 @@ type HistoryRecord struct {
 	SubmittedWall int64
 	StartedWall   int64
 	EndedWall     int64
+	SubmittedTick int64
 	EndedTick     int64
 	ChangeIndex   uint64
 }
@@ -87,6 +88,7 @@ func (rec *HistoryRecord) AsJob() *Job {
 		Completed: rec.Completed, Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
 		FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
+		SubmittedTick: rec.SubmittedTick,
 	}
 	if rec.Last != nil {
 		j.Finished = []*Executor{rec.Last}

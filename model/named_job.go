@@ -12,6 +12,8 @@ const EnvScheduledTime = "HEARTH_SCHEDULED_TIME"
 const (
 	// MaxRuns is the number of runs that a NamedJob lists.
 	MaxRuns = 30
+	// MaxDueSpans bounds NamedJob.DueSpans.
+	MaxDueSpans = 30
 	// MaxListedReplaced is the number of jobs that Job.Replaces lists.
 	MaxListedReplaced = 10
 	// MaxPendingEvents bounds NamedJob.Events, and MaxNotices bounds NamedJob.Notices.
@@ -71,6 +73,13 @@ type NamedJob struct {
 	Schedule *Schedule
 	// Runs holds the latest MaxRuns runs, oldest first.
 	Runs []Run
+	// DueSpans covers the due times that have started a run. Unlike Schedule.LastDueWall, it outlives the deletion
+	// of the schedule, which is the remedy for a clock that was ahead. So the new schedule skips the times that ran
+	// early, even a year later. A span begins with a run, and grows until a due time is missed or paused, or the
+	// schedule gets other times. So it also covers the skipped times after that run.
+	//
+	// Invariant: the spans are ordered by FirstWall. Beyond MaxDueSpans, the earliest span is dropped.
+	DueSpans []Span
 	// LastSuccessWall and LastFailureWall are in ms since 1970, or 0 if there was none.
 	LastSuccessWall int64
 	LastFailureWall int64
@@ -100,7 +109,7 @@ type NamedJob struct {
 func (j *NamedJob) Clone() *NamedJob {
 	c := *j
 	c.Runs, c.Events = slices.Clone(j.Runs), slices.Clone(j.Events)
-	c.Notices = slices.Clone(j.Notices)
+	c.Notices, c.DueSpans = slices.Clone(j.Notices), slices.Clone(j.DueSpans)
 	if j.Schedule != nil {
 		c.Schedule = new(*j.Schedule)
 	}
@@ -178,6 +187,9 @@ type Schedule struct {
 
 // Span is a closed interval, in ms since 1970.
 type Span struct{ FirstWall, LastWall int64 }
+
+// Contains reports whether wall lies in the interval.
+func (s Span) Contains(wall int64) bool { return s.FirstWall <= wall && wall <= s.LastWall }
 
 // RunState is the outcome of a run: RunActive, a final JobState, or the reason why a due time has no run.
 type RunState string

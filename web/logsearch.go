@@ -145,7 +145,7 @@ func (h *Handler) processesToSearch(
 	if d := job.ClusterDriver; d == nil {
 		add(job.ID, job.Executors, 0, executorsEver(job))
 	} else {
-		add(d.ID, d.Attempts, 1, d.Attempt)
+		add(d.ID, d.Attempts, 1, len(d.Attempts)+d.EvictedAttempts)
 		omittedApps = len(d.Apps)
 		// The view of the whole job does not say how many executors each application has had.
 		for _, id := range newestFirst(d.Apps[max(0, len(d.Apps)-maxSearchApps):]) {
@@ -198,7 +198,7 @@ func launchedProcesses(
 }
 
 // search looks for the parameter q in b.Logs, which share maxSearchBytes and maxSearchHits equally. It ends the
-// request's turn, because it mostly waits for workers, and charges the user for the bytes instead.
+// request's turn, because it mostly waits for workers, and charges the user for each log and its bytes instead.
 func (h *Handler) search(r *http.Request, b *searchBody) {
 	b.Text = trim(r.URL.Query().Get("q"), maxQuery)
 	if b.Text == "" || len(b.Logs) == 0 {
@@ -216,7 +216,7 @@ func (h *Handler) search(r *http.Request, b *searchBody) {
 		readers.Go(func() error {
 			log := &b.Logs[i]
 			h.searchEnd(ctx, readerOf(r), log, newLogMatcher(b.Text, hits), b.ShareBytes)
-			turn.Charge(time.Duration(log.bytesRead) * searchByteCost)
+			turn.Charge(limit.ConnectionCost + time.Duration(log.bytesRead)*searchByteCost)
 			return nil
 		})
 	}

@@ -84,7 +84,8 @@ func TestLogSearch_HitLeadsToItsLine(t *testing.T) {
 func TestLogSearch_CoversAllProcessesOfAJob(t *testing.T) {
 	t.Parallel()
 	s := fakeWithDrivers()
-	s.snap.Drivers[0].Attempts = []api.ExecutorView{{Job: nightly, ID: 2, StdoutPath: "/logs/"}} // attempt 1 is evicted
+	s.snap.Drivers[0].Attempts = []api.ExecutorView{{Job: nightly, ID: 2, StdoutPath: "/logs/"}}
+	s.snap.Drivers[0].EvictedAttempts = 1
 	h := handlerOf(s)
 	wants(t, get(t, h, "/jobs/"+nightly), `action="/jobs/`+nightly+`/search"`)
 	page := get(t, h, "/jobs/"+nightly+"/search?q=TWO")
@@ -96,6 +97,15 @@ func TestLogSearch_CoversAllProcessesOfAJob(t *testing.T) {
 		hits = append(hits, "/logs/"+process+"/stdout?line=14#line", "/logs/"+process+"/stderr?line=14#line")
 	}
 	inOrder(t, page, hits...)
+}
+
+func TestLogSearch_IgnoresTheNumbersThatARestoreHasSkipped(t *testing.T) {
+	t.Parallel()
+	s := fakeWithDrivers()
+	d := &s.snap.Drivers[0]
+	d.Attempt = 1_000_002
+	d.Attempts = []api.ExecutorView{{Job: nightly, ID: 1, StdoutPath: "/logs/"}, {Job: nightly, ID: 1_000_002, StdoutPath: "/logs/"}}
+	wants(t, get(t, handlerOf(s), "/jobs/"+nightly+"/search?q=TWO"), "in 12 of 12 logs")
 }
 
 func TestLogSearch_IsBoundedAndSaysSo(t *testing.T) {

@@ -89,7 +89,7 @@ func timelineOf(job api.JobView, s *Snapshot) timeline {
 	slices.SortStableFunc(t.Rows, func(a, b timelineRow) int { return cmp.Compare(a.Name, b.Name) })
 	if len(attempts) > 0 {
 		t.Rows = slices.Insert(t.Rows, 0, rowOf("driver", attempts))
-		t.Omitted += max(0, job.ClusterDriver.Attempt-len(attempts))
+		t.Omitted += job.ClusterDriver.EvictedAttempts + len(job.ClusterDriver.Attempts) - len(attempts)
 	}
 	return t
 }

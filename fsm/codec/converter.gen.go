@@ -223,6 +223,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
 		modelHistoryRecord.StartedWall = (*source).StartedWall
 		modelHistoryRecord.EndedWall = (*source).EndedWall
+		modelHistoryRecord.SubmittedTick = (*source).SubmittedTick
 		modelHistoryRecord.EndedTick = (*source).EndedTick
 		modelHistoryRecord.ChangeIndex = (*source).ChangeIndex
 		pModelHistoryRecord = &modelHistoryRecord
@@ -267,6 +268,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
 		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
 		replogv1HistoryRecord.Errored = (*source).Errored
+		replogv1HistoryRecord.SubmittedTick = (*source).SubmittedTick
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord
@@ -507,6 +509,12 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 				modelNamedJob.Runs[i] = RunFromProto((*source).Runs[i])
 			}
 		}
+		if (*source).DueSpans != nil {
+			modelNamedJob.DueSpans = make([]model.Span, len((*source).DueSpans))
+			for j := 0; j < len((*source).DueSpans); j++ {
+				modelNamedJob.DueSpans[j] = pReplogv1SpanToModelSpan((*source).DueSpans[j])
+			}
+		}
 		modelNamedJob.LastSuccessWall = (*source).LastSuccessWall
 		modelNamedJob.LastFailureWall = (*source).LastFailureWall
 		modelNamedJob.Trouble = model.EventKind((*source).Trouble)
@@ -517,14 +525,14 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 		modelNamedJob.RecoveredTick = (*source).RecoveredTick
 		if (*source).Notices != nil {
 			modelNamedJob.Notices = make([]model.Notice, len((*source).Notices))
-			for j := 0; j < len((*source).Notices); j++ {
-				modelNamedJob.Notices[j] = pReplogv1NoticeToModelNotice((*source).Notices[j])
+			for k := 0; k < len((*source).Notices); k++ {
+				modelNamedJob.Notices[k] = pReplogv1NoticeToModelNotice((*source).Notices[k])
 			}
 		}
 		if (*source).Events != nil {
 			modelNamedJob.Events = make([]model.JobEvent, len((*source).Events))
-			for k := 0; k < len((*source).Events); k++ {
-				modelNamedJob.Events[k] = pReplogv1JobEventToModelJobEvent((*source).Events[k])
+			for l := 0; l < len((*source).Events); l++ {
+				modelNamedJob.Events[l] = pReplogv1JobEventToModelJobEvent((*source).Events[l])
 			}
 		}
 		modelNamedJob.ChangeTick = (*source).ChangeTick
@@ -570,6 +578,12 @@ func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
 		replogv1NamedJob.DownTick = (*source).DownTick
 		replogv1NamedJob.LongRunningTrouble = (*source).LongRunningTrouble
 		replogv1NamedJob.ExtraCrashTick = (*source).ExtraCrashTick
+		if (*source).DueSpans != nil {
+			replogv1NamedJob.DueSpans = make([]*v1.Span, len((*source).DueSpans))
+			for l := 0; l < len((*source).DueSpans); l++ {
+				replogv1NamedJob.DueSpans[l] = modelSpanToPReplogv1Span((*source).DueSpans[l])
+			}
+		}
 		pReplogv1NamedJob = &replogv1NamedJob
 	}
 	return pReplogv1NamedJob

@@ -217,30 +217,31 @@ func (n jobName) recentJobs() []*model.Job {
 // The history is ordered by termination. The search stops at the first record that terminated before the best job so
 // far was submitted, because that record and all the following ones were submitted earlier still.
 func (n jobName) latestJob(recent []*model.Job) (latest *model.Job) {
-	var latestWall int64
+	var latestTick int64
 	if len(recent) > 0 {
 		latest = slices.MinFunc(recent, latestFirst)
-		latestWall = latest.SubmittedWall
+		latestTick = latest.SubmittedTick
 	}
 	n.v.History("", func(rec *model.HistoryRecord) bool {
 		// Without a credential, an application can declare another user than its driver.
 		mayDiffer := !rec.Verified && rec.MergedInto() != ""
 		mayOwn := mayDiffer || n.owns(rec.User)
-		if rec.Name != n.name || !mayOwn || rec.SubmittedWall < latestWall {
-			return rec.EndedWall >= latestWall
+		if rec.Name != n.name || !mayOwn || rec.SubmittedTick < latestTick {
+			return rec.EndedTick >= latestTick
 		}
 		j, _ := n.v.JobOrEvicted(jobID(n.v, rec.ID, rec.MergedInto())) // jobID returns an ID that is on record
 		isLater := latest == nil || latestFirst(j, latest) < 0
 		if isLater && n.owns(j.Spec.User) {
-			latest, latestWall = j, j.SubmittedWall
+			latest, latestTick = j, j.SubmittedTick
 		}
 		return true
 	})
 	return latest
 }
 
+// latestFirst compares ticks, because a leader's wall clock may have been wrong.
 func latestFirst(a, b *model.Job) int {
-	return cmp.Or(cmp.Compare(b.SubmittedWall, a.SubmittedWall), cmp.Compare(b.ID, a.ID))
+	return cmp.Or(cmp.Compare(b.SubmittedTick, a.SubmittedTick), cmp.Compare(b.ID, a.ID))
 }
 
 // maxAmbiguous bounds the jobs that an error lists.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -34,7 +35,10 @@ func TestFindJob_NameMeansTheLatestSubmission(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want %s", when, j, err, id)
 		}
 	}
-	first, second := r.register(batchJob("etl", 1, 64)), r.register(batchJob("etl", 1, 64))
+	r.SkewMs = time.Hour.Milliseconds() // a wrong clock must not make a job the latest
+	first := r.register(batchJob("etl", 1, 64))
+	r.SkewMs = 0
+	second := r.register(batchJob("etl", 1, 64))
 	bobs := batchJob("etl", 1, 64)
 	r.Sender, bobs.User = "bob", "bob"
 	r.register(bobs)

@@ -506,6 +506,9 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Job, who api.Reader) api.Dri
 	view := vs.driverView(v, d, who)
 	view.Command = model.Redact(d.Spec.Command.Argv)
 	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), vs.processViews(v, d)
+	for _, n := range d.FinishedCount {
+		view.EvictedAttempts += n
+	}
 	return who.Driver(view)
 }
 

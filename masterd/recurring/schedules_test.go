@@ -39,11 +39,9 @@ type scheduleRig struct {
 	// clockReads counts the loop's readings of the wall clock, and warnings holds what it has logged.
 	clockReads atomic.Int64
 	warnings   warningLog
-	// mayRunAgain, if set, exempts a due time that has last run at a true time from the check that none runs twice.
-	mayRunAgain func(due, ranAt int64) bool
 
 	mu         sync.Mutex
-	ranAt      map[string]int64 // by name and due time
+	ran        map[string]bool // by name and due time
 	stopLeader func()
 	electedAt  time.Time
 }
@@ -75,7 +73,7 @@ const rigWorkerTimeout = time.Minute
 func withScheduleRig(t *testing.T, start string, test func(t *testing.T, r *scheduleRig)) {
 	t.Helper()
 	leaktest.Bubble(t, func(t *testing.T) {
-		r := &scheduleRig{t: t, fsm: fsm.New(), hub: watch.NewHub(), stopLeader: func() {}, ranAt: map[string]int64{}}
+		r := &scheduleRig{t: t, fsm: fsm.New(), hub: watch.NewHub(), stopLeader: func() {}, ran: map[string]bool{}}
 		r.prepare = func(context.Context, model.JobKey, *model.JobSpec) (string, error) { return "", nil }
 		r.propose = func(cmd *replogv1.Command) (fsm.Result, error) { return r.apply(cmd), nil }
 		r.observe = func(_, _ *fsm.View, _ *replogv1.Command, _ fsm.Result) {}
@@ -133,12 +131,10 @@ func (r *scheduleRig) checkRunsOnce(run *replogv1.RunSchedule, res fsm.Result) {
 		return
 	}
 	key := run.GetKey().GetName() + " at " + model.RFC3339(run.GetDueWall())
-	ranAt, ran := r.ranAt[key]
-	exempt := r.mayRunAgain != nil && r.mayRunAgain(run.GetDueWall(), ranAt)
-	if ran && !exempt {
+	if r.ran[key] {
 		r.t.Errorf("%s has run twice", key)
 	}
-	r.ranAt[key] = r.now()
+	r.ran[key] = true
 }
 
 func (r *scheduleRig) must(cmd *replogv1.Command) {

@@ -115,7 +115,8 @@ func (s *yearSchedule) follow(before, after *model.NamedJob, started *model.Job)
 	for _, entry := range after.Runs {
 		span, count := entry.Due, entry.DueCount
 		for _, old := range before.Runs {
-			if old.State == entry.State && old.Due.FirstWall == entry.Due.FirstWall && old.SubmittedWall == entry.SubmittedWall {
+			alike := old.State == entry.State && old.Cause == entry.Cause
+			if alike && old.Due.FirstWall == entry.Due.FirstWall && old.SubmittedWall == entry.SubmittedWall {
 				span.FirstWall, count = old.Due.LastWall+1, count-old.DueCount
 			}
 		}
@@ -310,8 +311,6 @@ func TestSchedules_YearOfFaultsHasNoDueTimeMissingOrDoubled(t *testing.T) {
 			rand: rand.New(rand.NewSource(seed)), network: rand.New(rand.NewSource(seed)),
 		}
 		r.propose, r.observe = y.proposeUnreliably, y.observeCommand
-		// A deleted schedule is remembered only by its entries, and a year of runs displaces those.
-		r.mayRunAgain = func(due, ranAt int64) bool { return due-ranAt > 360*dayMs }
 		var times []int64
 		for _, s := range y.schedules {
 			r.submit(s.name, s.expr, s.zone)

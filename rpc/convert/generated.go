@@ -547,6 +547,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
 		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiDriverView.HistoryURL = (*source).HistoryUrl
+		apiDriverView.EvictedAttempts = decodeInt((*source).EvictedAttempts)
 		apiDriverView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 	}
 	return apiDriverView
@@ -600,6 +601,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.HistoryUrl = source.HistoryURL
 	clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
 	clusterv1DriverView.MainClass = source.MainClass
+	clusterv1DriverView.EvictedAttempts = encodeInt(source.EvictedAttempts)
 	return &clusterv1DriverView
 }
 
@@ -3367,6 +3369,7 @@ func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView
 		clusterv1DriverView.HistoryUrl = (*source).HistoryURL
 		clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView((*source).Used)
 		clusterv1DriverView.MainClass = (*source).MainClass
+		clusterv1DriverView.EvictedAttempts = encodeInt((*source).EvictedAttempts)
 		pClusterv1DriverView = &clusterv1DriverView
 	}
 	return pClusterv1DriverView
@@ -3571,6 +3574,7 @@ func pClusterv1DriverViewToPApiDriverView(source *v1.DriverView) *api.DriverView
 		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
 		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiDriverView.HistoryURL = (*source).HistoryUrl
+		apiDriverView.EvictedAttempts = decodeInt((*source).EvictedAttempts)
 		apiDriverView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 		pApiDriverView = &apiDriverView
 	}

@@ -47,6 +47,7 @@ func limits() census {
 		"fsm.state.ledger":               model.UsageRetentionDays * tenantsPerDay,
 		"fsm.state.ledgerDays":           model.UsageRetentionDays,
 		"model.NamedJob.Runs":            2 * namedJobs * model.MaxRuns,
+		"model.NamedJob.DueSpans":        2 * namedJobs * model.MaxDueSpans,
 		"stats.slot.Queues":              chartHoldings,
 		"stats.slot.Users":               chartHoldings,
 		"reconcile.Table.tombstones":     workers * tombstones,

@@ -43,6 +43,8 @@ type State struct {
 	Unverified bool
 	// Sender, if set, sends the following commands instead of Owner.
 	Sender string
+	// SkewMs is how far the leader's wall clock is ahead in the following commands.
+	SkewMs int64
 
 	t testing.TB
 }
@@ -66,7 +68,7 @@ func (s *State) Commit(cmd *replogv1.Command) fsm.Result {
 	s.t.Helper()
 	index := s.View().Index() + 1
 	cmd.Tick = s.View().Tick() + commandIntervalMs
-	cmd.Wall = 1_800_000_000_000 + cmd.GetTick()
+	cmd.Wall = 1_800_000_000_000 + cmd.GetTick() + s.SkewMs
 	cmd.Proposer = "test"
 	cmd.RequestId = fmt.Sprintf("request-%d", index)
 	cmd.Principal = cmp.Or(s.Sender, Owner)

@@ -3378,16 +3378,18 @@ type DriverView struct {
 	// Only the history still has it, with at most its last attempt.
 	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
-	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	WorkerName    string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
-	Queue         string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
-	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	HistoryUrl    string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	Used          *UsedView  `protobuf:"bytes,48,opt,name=used,proto3" json:"used,omitempty"`
-	MainClass     string     `protobuf:"bytes,49,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CoreMs      int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	WorkerName  string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	Queue       string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
+	Footprint   *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	HistoryUrl  string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
+	Used        *UsedView  `protobuf:"bytes,48,opt,name=used,proto3" json:"used,omitempty"`
+	MainClass   string     `protobuf:"bytes,49,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
+	// The number of attempts whose records are gone. Not in a list.
+	EvictedAttempts int64 `protobuf:"varint,50,opt,name=evicted_attempts,json=evictedAttempts,proto3" json:"evicted_attempts,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DriverView) Reset() {
@@ -3670,6 +3672,13 @@ func (x *DriverView) GetMainClass() string {
 		return x.MainClass
 	}
 	return ""
+}
+
+func (x *DriverView) GetEvictedAttempts() int64 {
+	if x != nil {
+		return x.EvictedAttempts
+	}
+	return 0
 }
 
 type AmountView struct {
@@ -4678,7 +4687,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05never\x18\x04 \x01(\bR\x05never\x12\x15\n" +
 	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\x12\x1a\n" +
-	"\bposition\x18\x06 \x01(\x03R\bposition\"\xf9\t\n" +
+	"\bposition\x18\x06 \x01(\x03R\bposition\"\xa4\n" +
+	"\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -4722,7 +4732,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"historyUrl\x12/\n" +
 	"\x04used\x180 \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12\x1d\n" +
 	"\n" +
-	"main_class\x181 \x01(\tR\tmainClass\x1a<\n" +
+	"main_class\x181 \x01(\tR\tmainClass\x12)\n" +
+	"\x10evicted_attempts\x182 \x01(\x03R\x0fevictedAttempts\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcb\x01\n" +

@@ -3708,6 +3708,7 @@ type HistoryRecord struct {
 	SubmissionDigest []byte                 `protobuf:"bytes,38,opt,name=submission_digest,json=submissionDigest,proto3" json:"submission_digest,omitempty"`
 	ScheduledTime    string                 `protobuf:"bytes,39,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	Errored          bool                   `protobuf:"varint,40,opt,name=errored,proto3" json:"errored,omitempty"`
+	SubmittedTick    int64                  `protobuf:"varint,41,opt,name=submitted_tick,json=submittedTick,proto3" json:"submitted_tick,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -3971,6 +3972,13 @@ func (x *HistoryRecord) GetErrored() bool {
 		return x.Errored
 	}
 	return false
+}
+
+func (x *HistoryRecord) GetSubmittedTick() int64 {
+	if x != nil {
+		return x.SubmittedTick
+	}
+	return 0
 }
 
 // The cached result of an applied request.
@@ -5493,6 +5501,7 @@ type NamedJob struct {
 	DownTick           int64                  `protobuf:"varint,23,opt,name=down_tick,json=downTick,proto3" json:"down_tick,omitempty"`
 	LongRunningTrouble bool                   `protobuf:"varint,24,opt,name=long_running_trouble,json=longRunningTrouble,proto3" json:"long_running_trouble,omitempty"`
 	ExtraCrashTick     int64                  `protobuf:"varint,25,opt,name=extra_crash_tick,json=extraCrashTick,proto3" json:"extra_crash_tick,omitempty"`
+	DueSpans           []*Span                `protobuf:"bytes,26,rep,name=due_spans,json=dueSpans,proto3" json:"due_spans,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -5644,6 +5653,13 @@ func (x *NamedJob) GetExtraCrashTick() int64 {
 		return x.ExtraCrashTick
 	}
 	return 0
+}
+
+func (x *NamedJob) GetDueSpans() []*Span {
+	if x != nil {
+		return x.DueSpans
+	}
+	return nil
 }
 
 type Notice struct {
@@ -6502,7 +6518,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xbd\b\n" +
+	"executable\"\xe4\b\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -6542,7 +6558,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"submission\x12+\n" +
 	"\x11submission_digest\x18& \x01(\fR\x10submissionDigest\x12%\n" +
 	"\x0escheduled_time\x18' \x01(\tR\rscheduledTime\x12\x18\n" +
-	"\aerrored\x18( \x01(\bR\aerrored\"[\n" +
+	"\aerrored\x18( \x01(\bR\aerrored\x12%\n" +
+	"\x0esubmitted_tick\x18) \x01(\x03R\rsubmittedTick\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -6685,7 +6702,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\xa6\x05\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xdb\x05\n" +
 	"\bNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -6706,7 +6723,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\anotices\x18\x16 \x03(\v2\x18.hearth.replog.v1.NoticeR\anotices\x12\x1b\n" +
 	"\tdown_tick\x18\x17 \x01(\x03R\bdownTick\x120\n" +
 	"\x14long_running_trouble\x18\x18 \x01(\bR\x12longRunningTrouble\x12(\n" +
-	"\x10extra_crash_tick\x18\x19 \x01(\x03R\x0eextraCrashTick\"J\n" +
+	"\x10extra_crash_tick\x18\x19 \x01(\x03R\x0eextraCrashTick\x123\n" +
+	"\tdue_spans\x18\x1a \x03(\v2\x16.hearth.replog.v1.SpanR\bdueSpans\"J\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
@@ -6894,12 +6912,13 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	53, // 66: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
 	54, // 67: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
 	50, // 68: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	52, // 69: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	52, // 69: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
+	52, // 70: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	71, // [71:71] is the sub-list for method output_type
+	71, // [71:71] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }

@@ -91,16 +91,6 @@ func (p progress) evictedIDs(yield func(model.ExecutorID) bool) {
 	}
 }
 
-// evictedAttempts counts the attempts of a driver that are older than its records.
-func evictedAttempts(v api.DriverView) int {
-	// A restore skips numbers, so the first one is not always 1.
-	hasAll := !v.Evicted && len(v.Attempts) < model.MaxDriverAttempts
-	if hasAll || len(v.Attempts) == 0 {
-		return 0
-	}
-	return int(v.Attempts[0].ID) - 1
-}
-
 // terminatedIDs returns the set of the executors or attempts that have terminated.
 func (p progress) terminatedIDs() map[model.ExecutorID]bool {
 	ids := map[model.ExecutorID]bool{}

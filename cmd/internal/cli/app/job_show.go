@@ -169,7 +169,7 @@ func printOrigin(w io.Writer, v api.JobView) {
 
 // printDriver describes the process of a cluster-mode driver, and lists its applications.
 func printDriver(w io.Writer, d api.DriverView) {
-	fieldf(w, "driver", "%s, %s", d.State, model.Plural(d.Attempt, "attempt"))
+	fieldf(w, "driver", "%s, %s", d.State, model.Plural(len(d.Attempts)+d.EvictedAttempts, "attempt"))
 	if !d.Evicted {
 		field(w, "command", strings.Join(d.Command, " "))
 		fieldf(w, "driver size", "%s, %s", model.Plural(d.Cores, "core"), cmdutil.Size(d.MemoryMiB))

@@ -128,7 +128,7 @@ func TestLogs_SelectsProcessesOfAJobInClusterMode(t *testing.T) {
 	job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{endedApp("app-11", 2, 1), endedApp("app-22", 1, 1)}}
 	job.driver = func() api.DriverView {
 		return api.DriverView{
-			ID: "driver-1", Name: "etl/daily", Terminal: true, Evicted: true, Attempt: 2,
+			ID: "driver-1", Name: "etl/daily", Terminal: true, Evicted: true, Attempt: 2, EvictedAttempts: 1,
 			Attempts: []api.ExecutorView{exited("driver-1", 2)}, Apps: []model.JobID{"app-11", "app-22"},
 		}
 	}

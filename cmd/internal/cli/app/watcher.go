@@ -49,7 +49,7 @@ func progressOf(v api.JobView) progress {
 	if d := v.ClusterDriver; d != nil {
 		return progress{
 			id: string(d.ID), changeIndex: d.ChangeIndex, placed: d.Attempt > 0, terminal: d.Terminal,
-			executors: d.Attempts, evicted: evictedAttempts(*d), serial: true,
+			executors: d.Attempts, evicted: d.EvictedAttempts, serial: true,
 			spark: slices.Index(d.Command, "spark-submit") == 0 && d.State != driverstate.Killed,
 		}
 	}
