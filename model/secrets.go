@@ -69,12 +69,18 @@ func ValidSecretName(name string) error {
 // IsPropertyTarget reports whether a key of ProcessSpec.Secrets is a Spark property.
 func IsPropertyTarget(target string) bool { return strings.HasPrefix(target, "spark.") }
 
+// bareSecret matches a secret that is passed in the variable of its own name. It must look like a variable, because
+// any other word may be a password that was given by mistake, which errors and the log would then repeat.
+var bareSecret = regexp.MustCompile(`^([A-Z]{1,12}|[A-Z][A-Z0-9]*_[A-Z0-9_]+)$`)
+
 // ParseSecrets parses lists of the form TARGET=NAME,TARGET=NAME into ProcessSpec.Secrets. The last entry
-// for a target wins. Errors wrap ErrInvalid.
+// for a target wins, and DB_PASSWORD is short for DB_PASSWORD=DB_PASSWORD. Errors wrap ErrInvalid.
 func ParseSecrets(lists ...string) (secrets map[string]string, err error) {
 	for entry := range strings.FieldsFuncSeq(strings.Join(lists, ","), func(r rune) bool { return r == ',' }) {
 		target, name, ok := strings.Cut(strings.TrimSpace(entry), "=")
-		if !ok {
+		if !ok && bareSecret.MatchString(target) {
+			name = target
+		} else if !ok {
 			return nil, fmt.Errorf("%w: name a secret as VARIABLE=NAME, file:VARIABLE=NAME or spark.PROPERTY=NAME",
 				ErrInvalid)
 		}

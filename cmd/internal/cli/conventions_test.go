@@ -121,10 +121,18 @@ func listings() []*cobra.Command {
 	})
 }
 
-func TestConventions_CommandHasOneName(t *testing.T) {
+func TestConventions_WordSelectsOneCommand(t *testing.T) {
 	for _, cmd := range allCommands(Tree(cmdutil.Streams{})) {
-		if len(cmd.Aliases) > 0 {
-			t.Errorf("%s has the aliases %q: suggest the command instead", cmd.CommandPath(), cmd.Aliases)
+		for _, alias := range cmd.Aliases {
+			if !cmd.Parent().HasParent() {
+				t.Errorf("%s has the alias %q: suggest a top-level command instead", cmd.CommandPath(), alias)
+			}
+			for _, other := range cmd.Parent().Commands() {
+				matches := other.Name() == alias || other.HasAlias(alias)
+				if matches && other != cmd {
+					t.Errorf("%q means both %s and %s", alias, cmd.CommandPath(), other.Name())
+				}
+			}
 		}
 	}
 }

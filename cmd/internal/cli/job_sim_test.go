@@ -292,6 +292,7 @@ func TestSimJob_NameMeansTheLatestRun(t *testing.T) {
 		s.want("why etl", 0, "Job "+latest+" (etl) has FAILED")
 		s.want("job show etl", 0, latest+"  etl  FAILED")
 		s.want("job show etl --submission", 0, "etl is "+latest, "fail 7")
+		s.want("operator audit --job etl", 0, latest)
 		s.want("logs etl", 1, "etl is "+latest) // simulated processes have no log
 
 		awaited := s.printedID(submit + "sleep 20")

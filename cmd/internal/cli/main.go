@@ -108,6 +108,7 @@ To try it, run "hearth demo". To install a cluster, see "hearth cluster".`,
 	root.SetHelpCommand(newHelp(root))
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
 	usageArgs(root)
+	acceptSynonyms(root)
 	return root
 }
 

@@ -28,12 +28,44 @@ func usageError(cmd *cobra.Command, err error) error {
 
 // suggestFlag adds the real flag to an error about one that cmd does not have.
 func suggestFlag(cmd *cobra.Command, err error) error {
-	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() == "" {
-		if flag := similarFlag(cmd, unknown.GetSpecifiedName()); flag != "" {
-			err = fmt.Errorf("%w: use --%s", err, flag)
-		}
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return err
+	}
+	name := unknown.GetSpecifiedName()
+	if advice := flagAdvice(cmd, name); advice != "" {
+		return fmt.Errorf("%w: use %s", err, advice)
+	}
+	if flag := similarFlag(cmd, name); flag != "" && unknown.GetSpecifiedShortnames() == "" {
+		return fmt.Errorf("%w: use --%s", err, flag)
 	}
 	return err
+}
+
+// flagAdvice returns what cmd has in place of another tool's flag, or "".
+func flagAdvice(cmd *cobra.Command, name string) string {
+	if name == cmdutil.FormatJSON && cmd.Flag("output") != nil {
+		return "-o json"
+	}
+	switch strings.TrimPrefix(cmd.CommandPath(), "hearth ") + " " + name {
+	case "logs n", "logs lines", "logs since":
+		return "--tail"
+	case "job list mine":
+		return "--user with your name"
+	case "submit restart":
+		return "--service or --retries"
+	case "spark submit restart":
+		return "--supervise or --retries"
+	case "submit gpus", "submit gpu":
+		return "--resource gpu=N"
+	case "submit array":
+		return "--completions"
+	case "submit time", "submit time-limit":
+		return "--max-runtime"
+	case "secret set body", "secret set value", "secret set from-literal", "secret set from-file":
+		return "the prompt or standard input"
+	}
+	return ""
 }
 
 // unknownCommand reports that parent has no subcommand words[0].
@@ -83,11 +115,12 @@ func habits() map[string]string {
 		"wait":           "driver wait",
 		"why":            "explain",
 		"logs":           "tail, output, driver logs",
-		"status":         "health, info, top, sinfo, masters, cluster status",
+		"status":         "health, info, top, sinfo, ui, masters, cluster status",
 		"submit":         "exec, sbatch, job run, job create",
 		"settings":       "config",
 		"login --show":   "whoami",
 		"worker list":    "node, nodes, hosts",
+		"worker drain":   "cordon, worker cordon",
 		"spark submit":   "spark-submit, pyspark, spark run",
 		"spark connect":  "notebook, jupyter",
 		"schedule":       "cron",

@@ -10,12 +10,12 @@ import (
 
 func TestExecute_SuggestsTheRealCommand(t *testing.T) {
 	for guess, want := range map[string]string{
-		"jobs": "job list", "jobs --all": "job list", "ps -a": "job list", "jobs show x": "job show", "job ls": "job list", "job status x": "job show",
+		"jobs": "job list", "jobs --all": "job list", "ps -a": "job list", "jobs show x": "job show",
 		"cancel x": "kill", "stop x": "kill", "job kill x": "kill", "job logs x": "logs", "job cancel x": "kill", "log x": "logs", "history": "job list --all",
-		"secrets": "secret list", "secrets set A": "secret set", "secret add A": "secret set", "secret rm A": "secret delete", "users": "user list",
-		"user create ann": "user add", "user delete ann": "user remove", "schedules": "schedule list", "queues": "queue list", "workers": "worker list",
-		"worker ls": "worker list", "drain w1": "worker drain", "token create": "operator token create", "tokens": "operator token list",
-		"audit": "operator audit", "ca init": "operator ca init", "settings list": "settings get", "settings show": "settings get",
+		"secrets": "secret list", "secrets set A": "secret set", "secret add A": "secret set", "users": "user list",
+		"schedules": "schedule list", "queues": "queue list", "workers": "worker list",
+		"drain w1": "worker drain", "token create": "operator token create", "tokens": "operator token list",
+		"audit": "operator audit", "ca init": "operator ca init",
 		"driver submit": "submit --deploy-mode cluster", "sumbit": "submit", "Status": "status", "help jobs": "job list", "jobs --help": "job list",
 		"schedule create": "spark submit --schedule CRON --name NAME ...",
 	} {
@@ -37,7 +37,8 @@ func TestExecute_SuggestsNothingUnrelated(t *testing.T) {
 func TestExecute_SuggestsTheRealFlag(t *testing.T) {
 	for guess, want := range map[string]string{
 		"logs --folow x": "--follow", "run --timeout 5s x": "--task-timeout", "status --master m1": "--masters",
-		"worker --resource gpu=0": "--offer-resource",
+		"worker --resource gpu=0": "--offer-resource", "job list --json": "-o json", "logs -n 5 x": "--tail",
+		"submit --restart always x": "--service or --retries", "secret set A --body x": "the prompt or standard input",
 	} {
 		wantCode := cmdutil.ExitUsage
 		if strings.HasPrefix(guess, "run ") {

@@ -78,6 +78,9 @@ func lookPath(word string, env []string, dir string) (program string, failure Re
 		return absolute(word), checkProgram(absolute(word))
 	}
 	failure = failed(CommandNotFound, strconv.Quote(word)+" is not in the PATH of the process")
+	if strings.Contains(word, " ") {
+		failure = failed(CommandNotFound, strconv.Quote(word)+" is not a program; put sh -c before a shell command")
+	}
 	for _, in := range pathOf(env) {
 		candidate := path.Join(absolute(in), word) // an empty element is the current directory
 		switch f := checkProgram(candidate); {

@@ -71,7 +71,7 @@ func (f *workFlags) bindWaiting(cmd *cobra.Command) {
 	fs.Lookup("timeout").DefValue = "no limit"
 	fs.BoolVar(&f.wait, "wait", false, "wait until the job terminates and exit with its exit code")
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
-	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
+	fs.BoolVarP(&f.detach, "detach", "d", false, "return without waiting for placement")
 	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the job if this command gets SIGINT or SIGTERM")
 }
 

@@ -82,7 +82,7 @@ The settings history_retention and history_max_records limit the history.`,
 	var req api.JobsRequest
 	var since time.Duration
 	fs := cmd.Flags()
-	fs.BoolVar(&req.All, "all", false, "also list terminated jobs")
+	fs.BoolVarP(&req.All, "all", "a", false, "also list terminated jobs")
 	state := fs.String("state", "", "only jobs in this state: "+strings.ToLower(strings.Join(shownStates(), ", ")))
 	cmdutil.DurationVar(fs, &since, "since", 0, "only jobs that were active within this time, such as 12h or 7d")
 	fs.StringVar(&req.Name, "name", "", "only jobs whose name contains this text")

@@ -22,6 +22,10 @@ type buildFunc func(context.Context, *cmdutil.Session) (model.JobSpec, error)
 
 // send starts the job that build returns and waits as the flags require, or else schedules it.
 func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc) error {
+	waitsForExit := f.wait || f.follow
+	if cmd.Flags().Changed("timeout") && f.maxRuntime == 0 && !waitsForExit {
+		warnf(cmd, "--timeout limits only how long this command waits; to limit the job, use --max-runtime")
+	}
 	if f.recurring.scheduled() {
 		return f.setSchedule(cmd, s, build)
 	}

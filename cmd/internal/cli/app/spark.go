@@ -129,7 +129,7 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the Spark properties")
 	fs.StringVar(&f.kill, "kill", "", "kill the job with this `ID` instead of submitting")
 	fs.StringVar(&f.status, "status", "", "show the job with this `ID` instead of submitting")
-	fs.StringArrayVar(&f.env, "env", nil,
+	fs.StringArrayVarP(&f.env, "env", "e", nil,
 		"environment variable of the driver, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, sparkSecretUsage)
 	for _, o := range sparkOptions() {

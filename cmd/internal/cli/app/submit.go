@@ -133,7 +133,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 		config.DefaultSubmitMemory, config.DefaultDriverMemory))
 	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, enforceMemoryHelp)
 	f.placing = config.BindPlacementFlags(fs, "process")
-	fs.StringArrayVar(&f.env, "env", nil,
+	fs.StringArrayVarP(&f.env, "env", "e", nil,
 		"environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, secretUsage)
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")

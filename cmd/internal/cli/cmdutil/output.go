@@ -77,7 +77,7 @@ func (o *Output) Print(w io.Writer, v any, table func(w io.Writer) error) error 
 	case FormatWide:
 		return table(wideWriter{safetext.NewWriter(w)})
 	}
-	return table(safetext.NewWriter(w))
+	return table(sizedWriter{safetext.NewWriter(w), terminalColumns(w)})
 }
 
 // PrintJSON writes v as indented JSON. Nil slices and maps are written as [] and {}, because

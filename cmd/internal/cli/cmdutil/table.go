@@ -3,12 +3,14 @@ package cmdutil
 import (
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/mattn/go-runewidth"
 	"github.com/mitchellh/go-wordwrap"
+	"golang.org/x/term"
 
 	"github.com/hearthd/hearth/internal/safetext"
 )
@@ -28,6 +30,22 @@ const (
 // wideWriter is the writer that Output.Print passes on for -o wide.
 type wideWriter struct{ io.Writer }
 
+// sizedWriter is the writer that Output.Print passes on for -o table.
+type sizedWriter struct {
+	io.Writer
+	columns int // of the terminal, or 0
+}
+
+// terminalColumns returns 0 unless w is a terminal.
+func terminalColumns(w io.Writer) int {
+	file, ok := w.(*os.File)
+	if !ok {
+		return 0
+	}
+	columns, _, _ := term.GetSize(int(file.Fd()))
+	return columns
+}
+
 // IsWide reports whether w comes from Output.Print with -o wide.
 func IsWide(w io.Writer) bool {
 	_, ok := w.(wideWriter)
@@ -41,6 +59,7 @@ func IsWide(w io.Writer) bool {
 // It never cuts other columns. So an ID can always be copied, and so can a name that is the only ID of its row.
 type Table struct {
 	w                       io.Writer
+	width                   int
 	head                    []string
 	rows                    [][]string
 	wideOnly, sparse, spare []string
@@ -48,9 +67,10 @@ type Table struct {
 	favored                 map[string]int // the least width by title
 }
 
-// NewTable returns a table with an optional header row.
+// NewTable returns a table with an optional header row. On a terminal that is wider than Width, it uses the room.
 func NewTable(w io.Writer, head ...string) *Table {
-	return &Table{w: w, head: head, favored: map[string]int{}}
+	sized, _ := w.(sizedWriter)
+	return &Table{w: w, width: max(Width, sized.columns), head: head, favored: map[string]int{}}
 }
 
 // WideOnly names the columns that only -o wide shows.
@@ -131,8 +151,8 @@ func (t *Table) Flush() error {
 	columns := t.columns()
 	if !IsWide(t.w) {
 		columns = t.dropSpare(columns)
-		shrink(columns, func(c *column) int { return c.goodWidth })
-		shrink(columns, func(c *column) int { return c.minWidth })
+		t.shrink(columns, func(c *column) int { return c.goodWidth })
+		t.shrink(columns, func(c *column) int { return c.minWidth })
 	}
 	rows := t.rows
 	if len(t.head) > 0 {
@@ -219,7 +239,7 @@ func (t *Table) dropSpare(columns []column) []column {
 		for _, c := range columns {
 			needed += len(gap) + c.goodWidth
 		}
-		if needed <= Width {
+		if needed <= t.width {
 			break
 		}
 		columns = slices.DeleteFunc(columns, func(c column) bool { return c.title == title })
@@ -227,13 +247,13 @@ func (t *Table) dropSpare(columns []column) []column {
 	return columns
 }
 
-// shrink narrows the widest of the columns that are wider than their floor, until all fit Width or none is.
-func shrink(columns []column, floor func(*column) int) {
+// shrink narrows the widest of the columns that are wider than their floor, until all fit or none is.
+func (t *Table) shrink(columns []column, floor func(*column) int) {
 	total := -len(gap)
 	for _, c := range columns {
 		total += len(gap) + c.width
 	}
-	for ; total > Width; total-- {
+	for ; total > t.width; total-- {
 		var widest *column
 		for i := range columns {
 			c := &columns[i]

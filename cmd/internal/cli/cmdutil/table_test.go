@@ -113,3 +113,17 @@ func TestPrintCSV_HasTheKeysOfJSON(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+func TestTable_UsesAWideTerminal(t *testing.T) {
+	for columns, want := range map[int]int{0: Width, 80: Width, 150: 150} {
+		var out strings.Builder
+		table := NewTable(sizedWriter{&out, columns}, "REASON").Shorten("REASON")
+		table.Row(strings.Repeat("x", 200))
+		if err := table.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		if got := len([]rune(strings.Fields(out.String())[1])); got != want {
+			t.Errorf("terminal of %d columns: got a row of %d, want %d", columns, got, want)
+		}
+	}
+}

@@ -18,7 +18,7 @@ type UserFlag string
 // BindUser adds --user to cmd.
 func BindUser(cmd *cobra.Command, usage string) *UserFlag {
 	u := new(UserFlag)
-	cmd.Flags().Var(u, "user", usage)
+	cmd.Flags().VarP(u, "user", "u", usage)
 	return u
 }
 

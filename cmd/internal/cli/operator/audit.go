@@ -62,7 +62,7 @@ Every master writes each event to its own log too.`,
 	}
 	cmdutil.DurationVar(cmd.Flags(), &f.since, "since", 0, "only events within this duration, such as 2h or 7d")
 	f.user = cmdutil.BindUser(cmd, "only events of this user, master or worker")
-	cmd.Flags().StringVar(&f.job, "job", "", "only events about the job with this ID, and about its executors")
+	cmd.Flags().StringVar(&f.job, "job", "", "only events about this job (ID or name) and its executors")
 	cmd.Flags().IntVar(&f.limit, "limit", defaultAuditLimit,
 		"show at most this many events, the latest ones; 0 means all")
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "keep printing new events")
@@ -80,7 +80,11 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	req := api.AuditRequest{Principal: f.user.String(), App: model.JobID(f.job), Limit: f.limit}
+	job, err := f.jobID(cmd, c)
+	if err != nil {
+		return err
+	}
+	req := api.AuditRequest{Principal: f.user.String(), App: job, Limit: f.limit}
 	if f.since > 0 {
 		req.SinceMs = time.Now().Add(-f.since).UnixMilli()
 	}
@@ -90,14 +94,22 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 	}
 	if !f.follow {
 		v := AuditView{Version: api.ViewVersion, Lines: auditViews(resp.Lines)}
-		hint := "no events match"
-		if f.job != "" {
-			hint += "; --job takes a full ID, as shown by `hearth job list --all`"
-		}
 		table := func(w io.Writer) error { return auditTable(w, v.Lines, false) }
-		return f.out.Print(s.Out, v, orEmpty(s, len(v.Lines), hint, table))
+		return f.out.Print(s.Out, v, orEmpty(s, len(v.Lines), "no events match", table))
 	}
 	return f.followFrom(cmd, s, c, req, resp)
+}
+
+// jobID resolves --job. It does not look up a full ID, because the audit log outlives the history.
+func (f *auditFlags) jobID(cmd *cobra.Command, c *cmdutil.Session) (model.JobID, error) {
+	id := model.JobID(f.job)
+	if _, err := id.Number(); err == nil || id == "" {
+		return id, nil
+	}
+	ctx, cancel := f.cluster.RequestContext(cmd)
+	defer cancel()
+	job, err := c.Job(ctx, api.JobRequest{ID: f.job})
+	return job.ID, err
 }
 
 // newest returns the newest req.Limit events, or all of them, even if they exceed one response.
