@@ -228,6 +228,7 @@ func (m *Master) wireHealth() {
 
 		TokensRequired: m.cfg.TokensRequired,
 		Workers:        func(visit func(*model.Worker) bool) { m.fsm.View().Workers(visit) },
+		Tokens:         func(visit func(*model.Token) bool) { m.fsm.View().Tokens(visit) },
 	}
 	m.hashChecker = &health.HashChecker{
 		ID: m.ID(), Hashes: m.hash, Node: m.node, View: m.fsm.View, Leader: m.leader,

@@ -109,18 +109,29 @@ func TestProgress_DetectsStuckVoter(t *testing.T) {
 }
 
 func TestSharedAccounts_OneAlarmForPresentWorkers(t *testing.T) {
+	tokens := []*model.Token{{Name: "ann"}}
 	workers := []*model.Worker{
 		{State: model.WorkerAlive, Offer: model.Offer{Name: "separate"}},
 		{State: model.WorkerLeft, Offer: model.Offer{Name: "left", SharedAccount: true}},
 	}
-	if got := (&Monitor{Workers: slices.Values(workers)}).sharedAccounts(); got != nil {
+	if got := (&Monitor{Workers: slices.Values(workers), Tokens: slices.Values(tokens)}).sharedAccounts(); got != nil {
 		t.Errorf("got %v, want no alarm", got)
 	}
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		workers = append(workers, &model.Worker{State: model.WorkerAlive, Offer: model.Offer{Name: name, SharedAccount: true}})
 	}
 	want := map[string]string{"workers": "on a, b, c and 2 more, " + api.SharedAccountAdvice}
-	if diff := cmp.Diff(want, (&Monitor{Workers: slices.Values(workers)}).sharedAccounts()); diff != "" {
+	if diff := cmp.Diff(want, (&Monitor{Workers: slices.Values(workers), Tokens: slices.Values(tokens)}).sharedAccounts()); diff != "" {
 		t.Errorf("alarms (-want +got):\n%s", diff)
+	}
+}
+
+func TestSharedAccounts_NoAlarmForOneUserOnLoopback(t *testing.T) {
+	workers := []*model.Worker{{State: model.WorkerAlive, Offer: model.Offer{GRPCAddr: "127.0.0.1:7073", SharedAccount: true}}}
+	for second, want := range map[string]int{"ann": 0, "bob": 1} {
+		m := &Monitor{Workers: slices.Values(workers), Tokens: slices.Values([]*model.Token{{Name: "ann"}, {Name: second}})}
+		if got := m.sharedAccounts(); len(got) != want {
+			t.Errorf("with tokens of ann and %s: got %v, want %d alarms", second, got, want)
+		}
 	}
 }

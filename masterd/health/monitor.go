@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 )
@@ -71,6 +72,7 @@ type Monitor struct {
 
 	TokensRequired bool
 	Workers        func(visit func(*model.Worker) bool)
+	Tokens         func(visit func(*model.Token) bool)
 }
 
 // Stale returns an error while its removal, or a full or unresponsive disk, keeps this master from following
@@ -192,12 +194,26 @@ func (m *Monitor) fullDisks() map[string]string {
 	return out
 }
 
+// severalUsers reports whether more than one user has a token.
+func (m *Monitor) severalUsers() bool {
+	user := ""
+	for token := range m.Tokens {
+		if user != "" && token.Name != user {
+			return true
+		}
+		user = token.Name
+	}
+	return false
+}
+
 // sharedAccounts returns one alarm for all workers that do not separate users. There may be thousands.
 func (m *Monitor) sharedAccounts() map[string]string {
 	var names []string
-	count := 0
+	count, severalUsers := 0, m.severalUsers()
 	for w := range m.Workers {
-		if w.Offer.SharedAccount && !w.State.Gone() {
+		// One user on one machine, as in `hearth dev`, has nobody to be separated from.
+		private := !severalUsers && loopback.Addr(w.Offer.GRPCAddr)
+		if w.Offer.SharedAccount && !w.State.Gone() && !private {
 			count++
 			if count <= maxNamedWorkers {
 				names = append(names, w.Offer.DisplayName())

@@ -24,6 +24,7 @@ func TestAlarm_WorkerWithSharedAccount(t *testing.T) {
 			return ""
 		})
 	}
+	c.Run(t, "operator", "token", "create", "--role", "submitter", "--user", "bob").WantCode(t, 0)
 	await(true)
 	if c.LogLines(t, c.Workers[0], api.SharedAccountAdvice) == 0 {
 		t.Error("the worker did not log the alarm")
