@@ -6,16 +6,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,9 +20,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
-
-// SparkWithin is a generous limit for anything that waits for a JVM.
-const SparkWithin = 5 * time.Minute
 
 // QuickJIT nearly halves the CPU time of short-lived JVMs, and leaves their heaps as in production.
 const QuickJIT = "-XX:TieredStopAtLevel=1"
@@ -165,16 +159,8 @@ func (s SparkInstall) writeConf(t testing.TB, dir string, conf SparkConf) {
 	CopyInto(t, dir, SparkTestdata(t, "log4j2.properties"))
 }
 
-// SparkProcess is a running program, such as one from Spark's bin directory.
-type SparkProcess struct {
-	Cmd     *exec.Cmd
-	Stdin   io.WriteCloser
-	logPath string // stdout and stderr
-	exited  chan struct{}
-}
-
 // Start runs a program such as spark-submit in a temporary directory. Test cleanup kills it.
-func (s SparkInstall) Start(t testing.TB, conf SparkConf, program string, args ...string) *SparkProcess {
+func (s SparkInstall) Start(t testing.TB, conf SparkConf, program string, args ...string) *LoggedProcess {
 	t.Helper()
 	dir := s.TempDir(t)
 	s.writeConf(t, dir, conf)
@@ -185,123 +171,10 @@ func (s SparkInstall) Start(t testing.TB, conf SparkConf, program string, args .
 	return StartLogged(t, program, append(env, s.Env...), slices.Concat(s.Wrapper, []string{filepath.Join(s.Home, "bin", program)}, args)...)
 }
 
-// StartLogged runs any program in a temporary directory, with extra environment variables. Test
-// cleanup kills it, and prints the end of its log under the given title if the test has failed.
-func StartLogged(t testing.TB, title string, env []string, argv ...string) *SparkProcess {
-	t.Helper()
-	dir := t.TempDir()
-	p := &SparkProcess{Cmd: exec.Command(argv[0], argv[1:]...), logPath: filepath.Join(dir, "log"), exited: make(chan struct{})}
-	log, err := os.Create(p.logPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	p.Cmd.Dir, p.Cmd.Env, p.Cmd.Stdout, p.Cmd.Stderr = dir, CleanEnv(env...), log, log
-	p.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if p.Stdin, err = p.Cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer close(p.exited)
-		_ = p.Cmd.Wait() // Wait returns the exit code
-	}()
-	t.Cleanup(func() {
-		p.Kill()
-		if t.Failed() {
-			text := StackFrames.ReplaceAllString(p.Log(t), "")
-			t.Logf("=== %s\n%s", title, text[max(0, len(text)-8000):])
-		}
-	})
-	return p
-}
-
-// StackFrames matches the frames of a JVM stack trace.
-var StackFrames = regexp.MustCompile(`(?m)^\s+at .*\n`)
-
-// Kill sends SIGKILL to the JVM and its children. It is idempotent.
-func (p *SparkProcess) Kill() {
-	if p.Running() {
-		_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // it may have just exited
-		<-p.exited
-	}
-}
-
-// Running reports whether the process has not exited yet.
-func (p *SparkProcess) Running() bool {
-	select {
-	case <-p.exited:
-		return false
-	default:
-		return true
-	}
-}
-
-// Wait waits for the process to exit and returns its exit code.
-func (p *SparkProcess) Wait(t testing.TB) int {
-	t.Helper()
-	select {
-	case <-p.exited:
-	case <-time.After(SparkWithin):
-		t.Fatalf("%q has not exited within %s", p.Cmd.Args, SparkWithin)
-	}
-	return p.Cmd.ProcessState.ExitCode()
-}
-
-// Succeed waits for exit code 0 and returns the log.
-func (p *SparkProcess) Succeed(t testing.TB) string {
-	t.Helper()
-	if code := p.Wait(t); code != 0 {
-		t.Fatalf("%q: exit code %d, want 0", p.Cmd.Args, code)
-	}
-	return p.Log(t)
-}
-
-// Log returns the process's log so far.
-func (p *SparkProcess) Log(t testing.TB) string {
-	t.Helper()
-	text, err := os.ReadFile(p.logPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// AwaitLog waits until the log matches a regular expression, and returns the first match followed
-// by its groups.
-func (p *SparkProcess) AwaitLog(t testing.TB, pattern string) []string {
-	t.Helper()
-	return p.AwaitLogAfter(t, 0, pattern)
-}
-
-// AwaitLogAfter is AwaitLog without the first offset bytes of the log.
-func (p *SparkProcess) AwaitLogAfter(t testing.TB, offset int, pattern string) []string {
-	t.Helper()
-	re := regexp.MustCompile(pattern)
-	var match []string
-	searched := -1
-	Eventually(t, SparkWithin, fmt.Sprintf("Spark logs %q", pattern), func() string {
-		running := p.Running()
-		if text := p.Log(t)[offset:]; len(text) > searched {
-			match, searched = re.FindStringSubmatch(text), len(text)
-		}
-		if match != nil {
-			return ""
-		}
-		if !running {
-			t.Fatalf("Spark exited with code %d and never logged %q", p.Cmd.ProcessState.ExitCode(), pattern)
-		}
-		return "no such line"
-	})
-	return match
-}
-
 // SparkDriver is a PySpark driver that runs snippets of Python; see testdata/spark/driver.py. A JVM
 // costs about ten CPU-seconds, so prefer a new SparkContext to a new driver.
 type SparkDriver struct {
-	*SparkProcess
+	*LoggedProcess
 	install   SparkInstall
 	App       model.JobID // of the latest SparkContext
 	conn      net.Conn
@@ -319,13 +192,13 @@ func (s SparkInstall) StartDriver(t testing.TB, url string, conf SparkConf, args
 // StartIdleDriver is StartDriver without a SparkContext.
 func (s SparkInstall) StartIdleDriver(t testing.TB, conf SparkConf, args ...string) *SparkDriver {
 	t.Helper()
-	return s.startSnippets(t, func(script ...string) *SparkProcess {
+	return s.startSnippets(t, func(script ...string) *LoggedProcess {
 		return s.Start(t, conf, "spark-submit", append(args, script...)...)
 	})
 }
 
 // startSnippets calls start with driver.py and its argument, and waits until that script connects.
-func (s SparkInstall) startSnippets(t testing.TB, start func(script ...string) *SparkProcess) *SparkDriver {
+func (s SparkInstall) startSnippets(t testing.TB, start func(script ...string) *LoggedProcess) *SparkDriver {
 	t.Helper()
 	// t.TempDir can exceed the length limit of socket paths.
 	dir, err := os.MkdirTemp(s.Shared, "hearth-spark-")
@@ -343,7 +216,7 @@ func (s SparkInstall) startSnippets(t testing.TB, start func(script ...string) *
 		RunTool(t, "", "chmod", "-R", "a+rwx", dir)
 	}
 	script := CopyInto(t, s.TempDir(t), SparkTestdata(t, "driver.py"))
-	d := &SparkDriver{SparkProcess: start(script, addr.Name), install: s}
+	d := &SparkDriver{LoggedProcess: start(script, addr.Name), install: s}
 	Eventually(t, SparkWithin, "the driver starts", func() string {
 		if !d.Running() {
 			t.Fatalf("the driver exited with code %d", d.Cmd.ProcessState.ExitCode())

@@ -21,13 +21,13 @@ func StandaloneInstall(t *testing.T) SparkInstall {
 }
 
 // StartMaster starts Spark's own master.
-func (s SparkInstall) StartMaster(t testing.TB, conf SparkConf, port string) *SparkProcess {
+func (s SparkInstall) StartMaster(t testing.TB, conf SparkConf, port string) *LoggedProcess {
 	t.Helper()
 	return s.Start(t, conf, "spark-class", "org.apache.spark.deploy.master.Master", "--host", s.Host, "--port", port, "--webui-port", "0")
 }
 
 // StartWorker starts Spark's own worker.
-func (s SparkInstall) StartWorker(t testing.TB, conf SparkConf, url string) *SparkProcess {
+func (s SparkInstall) StartWorker(t testing.TB, conf SparkConf, url string) *LoggedProcess {
 	t.Helper()
 	return s.Start(t, conf, "spark-class", "org.apache.spark.deploy.worker.Worker", "--host", s.Host, "--webui-port", "0",
 		"--cores", "4", "--memory", "4g", "--work-dir", t.TempDir(), url)

@@ -100,18 +100,18 @@ func firstResults(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall, url strin
 	s.On(h.Masters[0]).StartMaster(t, nil, "7177").AwaitLog(t, "I have been elected leader")
 	s.On(h.Workers[0]).StartWorker(t, nil, standalone).AwaitLog(t, e2e.WorkerRegistered)
 	client, python := s.On(h.Driver), e2e.ConnectPython(t)
-	hearth := func(args ...string) *e2e.SparkProcess {
+	hearth := func(args ...string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, "hearth", nil, slices.Concat(client.Wrapper, []string{e2e.Binary}, args, []string{"--masters", h.Masters[0].Addr})...)
 	}
-	notebook := func() *e2e.SparkProcess {
+	notebook := func() *e2e.LoggedProcess {
 		return e2e.StartLogged(t, "notebook", []string{"SPARK_REMOTE=" + url}, slices.Concat(client.Wrapper, []string{python, script})...)
 	}
-	submit := func() *e2e.SparkProcess {
+	submit := func() *e2e.LoggedProcess {
 		return client.Start(t, e2e.SparkConf{
 			"spark.driver.memory": "3g", "spark.executor.memory": "1g", "spark.driver.defaultJavaOptions": "", "spark.executor.defaultJavaOptions": "",
 		}, "spark-submit", "--master", standalone, script)
 	}
-	timed := func(start func() *e2e.SparkProcess) float64 {
+	timed := func(start func() *e2e.LoggedProcess) float64 {
 		began := time.Now()
 		p := start()
 		p.AwaitLog(t, "sum 499500")

@@ -120,14 +120,14 @@ func measureArchiving(t *testing.T, r *bench.Report, on, off *e2e.Cluster) {
 	r.AtMost("SQL job's CPU time, hearth / archiving off", total.Ratio().Median, 1.03)
 }
 
-func startReport(t *testing.T, c *e2e.Cluster, flags ...string) *e2e.SparkProcess {
+func startReport(t *testing.T, c *e2e.Cluster, flags ...string) *e2e.LoggedProcess {
 	rows := fmt.Sprint(e2e.NumberFrom(t, "HEARTH_BENCH_ROWS", 20_000_000))
 	argv := append([]string{e2e.Binary, "spark", "submit", "--wait", "--total-executor-cores", "2", "-c", "spark.ui.enabled=false"}, flags...)
 	return e2e.StartLogged(t, "job", c.Env(c.MasterList), append(argv, e2e.SparkTestdata(t, "report.py"), rows)...)
 }
 
 // awaitCPU waits for a submission to succeed, and returns the CPU time of its driver and executors.
-func awaitCPU(t *testing.T, c *e2e.Cluster, submission *e2e.SparkProcess) jobCPU {
+func awaitCPU(t *testing.T, c *e2e.Cluster, submission *e2e.LoggedProcess) jobCPU {
 	submission.Succeed(t)
 	driver := c.Driver(t, submission.AwaitLog(t, `driver-\d+-\d+`)[0])
 	executors := footprint(t, c, driver.Apps[0])

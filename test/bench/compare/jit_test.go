@@ -19,12 +19,12 @@ func TestJIT_Benchmark(t *testing.T) {
 	s := e2e.StandaloneInstall(t)
 	c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1, Cores: 4, Memory: "8g"}, s)
 	end := time.Now().Add(5 * time.Minute)
-	start := func(options string) *e2e.SparkProcess {
+	start := func(options string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, "job", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "--total-executor-cores", "1",
 			"-c", "spark.ui.enabled=false", "-c", "spark.driver.extraJavaOptions="+options, "-c", "spark.executor.extraJavaOptions="+options,
 			e2e.SparkTestdata(t, "long_sql.py"), fmt.Sprint(end.Unix()))
 	}
-	jobs := []*e2e.SparkProcess{start("-Dunused"), start("-XX:+TieredCompilation")}
+	jobs := []*e2e.LoggedProcess{start("-Dunused"), start("-XX:+TieredCompilation")}
 	for time.Now().Before(end) && jobs[0].Running() && jobs[1].Running() {
 		<-time.After(time.Second)
 	}

@@ -173,7 +173,7 @@ func standaloneManager(tick time.Duration, tuning e2e.SparkConf) sparkManager {
 			"2181", t.TempDir(), fmt.Sprint(tick.Milliseconds())).AwaitLog(t, "binding to port")
 		conf := e2e.SparkConf{"spark.deploy.recoveryMode": "ZOOKEEPER", "spark.deploy.zookeeper.url": zookeeper.Host + ":2181"}
 		maps.Copy(conf, tuning)
-		var masters, workers []*e2e.SparkProcess
+		var masters, workers []*e2e.LoggedProcess
 		for _, m := range h.Masters {
 			masters = append(masters, s.On(m).StartMaster(t, conf, "7077"))
 		}
@@ -187,7 +187,7 @@ func standaloneManager(tick time.Duration, tuning e2e.SparkConf) sparkManager {
 			w.AwaitLog(t, e2e.WorkerRegistered)
 		}
 		return func() int {
-			i := slices.IndexFunc(masters, func(m *e2e.SparkProcess) bool { return strings.Contains(m.Log(t), "I have been elected leader") })
+			i := slices.IndexFunc(masters, func(m *e2e.LoggedProcess) bool { return strings.Contains(m.Log(t), "I have been elected leader") })
 			return masters[i].Cmd.Process.Pid
 		}
 	}
@@ -216,8 +216,8 @@ func (c *sparkCluster) measureJob(t *testing.T, rows int) map[string]float64 {
 	d, sample := c.driver, map[string]float64{metricMemory: proportionalMiB(t, slices.Concat(c.Masters, c.Workers))}
 	offset := len(d.Log(t))
 	d.StartContext(t, c.url, nil)
-	sample[metricStartup] = loggedMs(t, d.SparkProcess, offset, "Registered executor") -
-		loggedMs(t, d.SparkProcess, offset, "Connected to Spark cluster")
+	sample[metricStartup] = loggedMs(t, d.LoggedProcess, offset, "Registered executor") -
+		loggedMs(t, d.LoggedProcess, offset, "Connected to Spark cluster")
 	began := time.Now()
 	d.Eval(t, fmt.Sprintf(`sql().range(0, %d, 1, 8).selectExpr("hash(id) AS k").distinct().count()`, rows))
 	sample[metricJob] = float64(time.Since(began).Milliseconds())
@@ -247,7 +247,7 @@ func (c *sparkCluster) measureRecovery(t *testing.T) map[string]float64 {
 		granted := fmt.Sprintf(`Granted executor ID \S+/[^%d] `, d.AwaitExecutors(t, 1)[0])
 		offset, began := len(d.Log(t)), time.Now()
 		fault()
-		took := loggedMs(t, d.SparkProcess, offset, granted) - float64(began.UnixMilli())
+		took := loggedMs(t, d.LoggedProcess, offset, granted) - float64(began.UnixMilli())
 		d.AwaitLogAfter(t, offset, "Registered executor")
 		d.Want(t, "shuffle()", e2e.ShuffleResult)
 		return took
@@ -293,7 +293,7 @@ func measureRelaunch(t *testing.T, s e2e.SparkInstall, start sparkManager) map[s
 
 // loggedMs waits for a log line after offset and returns Spark's timestamp of it, in Unix
 // milliseconds.
-func loggedMs(t testing.TB, p *e2e.SparkProcess, offset int, pattern string) float64 {
+func loggedMs(t testing.TB, p *e2e.LoggedProcess, offset int, pattern string) float64 {
 	t.Helper()
 	ms, err := strconv.ParseFloat(p.AwaitLogAfter(t, offset, `(?m)^(\d{13}) .*`+pattern)[1], 64)
 	if err != nil {

@@ -40,9 +40,9 @@ func TestTPCH_Benchmark(t *testing.T) {
 // route is a way to submit a job, with the samples that it has produced.
 type route struct {
 	name   string
-	submit func(args []string) *e2e.SparkProcess
+	submit func(args []string) *e2e.LoggedProcess
 	// clusterCPU returns the CPU time that an exited submission has used on the cluster.
-	clusterCPU func(*e2e.SparkProcess) time.Duration
+	clusterCPU func(*e2e.LoggedProcess) time.Duration
 
 	wall, cpu []float64 // seconds
 	results   []string
@@ -97,16 +97,16 @@ func hearthRoutes(t *testing.T, s e2e.SparkInstall, size e2e.Size) (cluster, cli
 	awaitClassSharing(t, c)
 	cluster = &route{
 		name:   "hearth spark submit",
-		submit: func(args []string) *e2e.SparkProcess { return submitAndFollow(t, c, args) },
-		clusterCPU: func(p *e2e.SparkProcess) time.Duration {
+		submit: func(args []string) *e2e.LoggedProcess { return submitAndFollow(t, c, args) },
+		clusterCPU: func(p *e2e.LoggedProcess) time.Duration {
 			driver := c.Driver(t, p.AwaitLog(t, `driver-\d+-\d+`)[0])
 			return time.Duration(driver.Footprint.CPUMs)*time.Millisecond + executorCPU(t, c, p)
 		},
 	}
 	client = &route{
 		name:       "spark-submit",
-		submit:     func(args []string) *e2e.SparkProcess { return sparkSubmit(t, s, e2e.SparkURL(c.Masters...), args) },
-		clusterCPU: func(p *e2e.SparkProcess) time.Duration { return executorCPU(t, c, p) },
+		submit:     func(args []string) *e2e.LoggedProcess { return sparkSubmit(t, s, e2e.SparkURL(c.Masters...), args) },
+		clusterCPU: func(p *e2e.LoggedProcess) time.Duration { return executorCPU(t, c, p) },
 	}
 	return cluster, client
 }
@@ -116,8 +116,8 @@ func standaloneRoute(t *testing.T, s e2e.SparkInstall, size e2e.Size, tuning []s
 	var total time.Duration
 	return &route{
 		name:   "tuned standalone",
-		submit: func(args []string) *e2e.SparkProcess { return sparkSubmit(t, s, url, slices.Concat(tuning, args)) },
-		clusterCPU: func(p *e2e.SparkProcess) time.Duration {
+		submit: func(args []string) *e2e.LoggedProcess { return sparkSubmit(t, s, url, slices.Concat(tuning, args)) },
+		clusterCPU: func(p *e2e.LoggedProcess) time.Duration {
 			worker.AwaitLog(t, fmt.Sprintf("Executor %s/0 finished", applicationOf(t, p)))
 			before := total
 			total = childrenCPU(t, worker.Cmd.Process.Pid)
@@ -165,22 +165,22 @@ func compareWithComet(t *testing.T, r *bench.Report, job []string) {
 	r.Note("Comet runs on Spark %s, without class sharing.", e2e.CometSpark)
 }
 
-func applicationOf(t *testing.T, submission *e2e.SparkProcess) model.JobID {
+func applicationOf(t *testing.T, submission *e2e.LoggedProcess) model.JobID {
 	return model.JobID(submission.AwaitLog(t, `(?m)^application (\S+)\n`)[1])
 }
 
-func executorCPU(t *testing.T, c *e2e.Cluster, submission *e2e.SparkProcess) time.Duration {
+func executorCPU(t *testing.T, c *e2e.Cluster, submission *e2e.LoggedProcess) time.Duration {
 	used := footprint(t, c, applicationOf(t, submission))
 	t.Logf("executors: %+v", used)
 	return time.Duration(used.CPUMs) * time.Millisecond
 }
 
-func sparkSubmit(t *testing.T, s e2e.SparkInstall, url string, args []string) *e2e.SparkProcess {
+func sparkSubmit(t *testing.T, s e2e.SparkInstall, url string, args []string) *e2e.LoggedProcess {
 	env := []string{"SPARK_HOME=" + s.Home, "SPARK_LOCAL_IP=" + s.Host}
 	return e2e.StartLogged(t, "job", env, append([]string{s.Home + "/bin/spark-submit", "--master", url}, args...)...)
 }
 
-func submitAndFollow(t *testing.T, c *e2e.Cluster, args []string) *e2e.SparkProcess {
+func submitAndFollow(t *testing.T, c *e2e.Cluster, args []string) *e2e.LoggedProcess {
 	return e2e.StartLogged(t, "job", c.Env(c.MasterList), append([]string{e2e.Binary, "spark", "submit", "--follow"}, args...)...)
 }
 
@@ -195,7 +195,7 @@ func withAllQueries(job []string) []string {
 var queryResult = regexp.MustCompile(`(query \d+: \d+ rows, digest \w+), (\S+) s`)
 
 // awaitQueries waits for tpch.py to exit, and returns the result of each query.
-func awaitQueries(t *testing.T, name string, p *e2e.SparkProcess) (results []string) {
+func awaitQueries(t *testing.T, name string, p *e2e.LoggedProcess) (results []string) {
 	for n := range tpchQueries { // each gets its own timeout
 		p.AwaitLog(t, fmt.Sprintf("query %d: ", n+1))
 	}
@@ -229,7 +229,7 @@ func wholeMachine(t *testing.T) e2e.Size {
 }
 
 // startStandalone starts Spark's own master and one worker.
-func startStandalone(t *testing.T, s e2e.SparkInstall, cores int, memory string) (url string, worker *e2e.SparkProcess) {
+func startStandalone(t *testing.T, s e2e.SparkInstall, cores int, memory string) (url string, worker *e2e.LoggedProcess) {
 	master := s.StartMaster(t, e2e.SparkConf{"spark.master.rest.enabled": "false"}, "0")
 	url = master.AwaitLog(t, `Starting Spark master at (\S+)\n`)[1]
 	worker = s.Start(t, nil, "spark-class", "org.apache.spark.deploy.worker.Worker", "--host", s.Host, "--webui-port", "0",

@@ -88,7 +88,7 @@ func (n sharedNode) measurePreemption(t *testing.T) float64 {
 	first.AwaitLog(t, fmt.Sprintf(`Starting task %d\.0 in stage`, n.executors-1))
 
 	second := start("bob", 1)
-	ms := loggedMs(t, second.SparkProcess, 0, "Registered executor") - loggedMs(t, second.SparkProcess, 0, n.registered)
+	ms := loggedMs(t, second.LoggedProcess, 0, "Registered executor") - loggedMs(t, second.LoggedProcess, 0, n.registered)
 	first.Eval(t, "sc.stop()")
 	second.Want(t, "shuffle()", e2e.ShuffleResult)
 	second.Eval(t, "sc.stop()")
@@ -123,7 +123,7 @@ func startYARN(t *testing.T, s e2e.SparkInstall, jars string) sharedNode {
 	}
 	home := javaHome(t)
 	s.Env = []string{"JAVA_HOME=" + home, "HADOOP_CONF_DIR=" + confDir}
-	daemon := func(class string) *e2e.SparkProcess {
+	daemon := func(class string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, class, s.Env, filepath.Join(home, "bin", "java"), "--add-opens", "java.base/java.lang=ALL-UNNAMED",
 			"-cp", strings.Join(classPath, ":"), "org.apache.hadoop.yarn.server."+class)
 	}

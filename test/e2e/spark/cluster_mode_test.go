@@ -28,7 +28,7 @@ const (
 )
 
 // submitSum runs spark-submit in cluster mode.
-func submitSum(t testing.TB, s e2e.SparkInstall, url, jar string, conf e2e.SparkConf, args ...string) *e2e.SparkProcess {
+func submitSum(t testing.TB, s e2e.SparkInstall, url, jar string, conf e2e.SparkConf, args ...string) *e2e.LoggedProcess {
 	t.Helper()
 	options := []string{
 		"--master", url, "--deploy-mode", "cluster", "--driver-memory", "512m", "--class", "Sum",

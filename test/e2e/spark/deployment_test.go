@@ -159,7 +159,7 @@ func (c deploymentCase) results() []string {
 }
 
 // inject causes the event, and waits until the cluster has reacted.
-func (x *trial) inject(t *testing.T, client *e2e.SparkProcess, app model.JobID) {
+func (x *trial) inject(t *testing.T, client *e2e.LoggedProcess, app model.JobID) {
 	t.Helper()
 	if leader := x.leader(t); leader != x.victim {
 		t.Fatalf("the leadership moved from %s to %s without a fault", x.victim.name, leader.name)
@@ -242,7 +242,7 @@ func (x *trial) tasksStarted() int {
 }
 
 // awaitTasks waits until count tasks have reached the gate. It gives up early if the client fails.
-func (x *trial) awaitTasks(t *testing.T, client *e2e.SparkProcess, count int) {
+func (x *trial) awaitTasks(t *testing.T, client *e2e.LoggedProcess, count int) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SparkWithin, fmt.Sprint(count, " tasks start"), func() string {
 		if !client.Running() {
@@ -280,7 +280,7 @@ func (x *trial) onlyApp(t *testing.T) model.JobID {
 
 // submit starts the work. client is the command that waits for it, or only submits it in the case of
 // the HTTP API. output returns what the work printed, once it has ended.
-func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(api.JobView) string) {
+func (x *trial) submit(t *testing.T) (client *e2e.LoggedProcess, output func(api.JobView) string) {
 	t.Helper()
 	task := func(index string) string {
 		return fmt.Sprintf("mktemp %s/started.XXXXXX >/dev/null; until [ -e %[1]s/open ]; do sleep 0.2; done; "+
@@ -305,9 +305,9 @@ func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(api.
 }
 
 // submitHTTP posts the job to the leader, and later reads its logs through another master.
-func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func(api.JobView) string) {
+func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.LoggedProcess, func(api.JobView) string) {
 	t.Helper()
-	curl := func(h *rigHost, path string, args ...string) *e2e.SparkProcess {
+	curl := func(h *rigHost, path string, args ...string) *e2e.LoggedProcess {
 		url := "https://" + addrs([]*rigHost{h}, "8080") + path
 		switch x.security {
 		case noSecurity:
@@ -333,7 +333,7 @@ func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func
 }
 
 // submitSpark lists all masters. A cluster-mode driver runs on a host that the event spares.
-func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.JobView) string) {
+func (x *trial) submitSpark(t *testing.T) (*e2e.LoggedProcess, func(api.JobView) string) {
 	t.Helper()
 	conf := e2e.SparkConf{
 		"spark.cores.max": "2", "spark.executor.cores": "1", "spark.executor.memory": "512m", "spark.driver.memory": "512m",

@@ -62,7 +62,7 @@ var accountedPorts = []struct{ command, ports string }{
 type exposure struct {
 	*rig
 	version    string
-	clientMode *e2e.SparkProcess
+	clientMode *e2e.LoggedProcess
 	sparkApps  []model.JobID
 }
 
@@ -100,7 +100,7 @@ func (x *exposure) startWork(t *testing.T) {
 		return fmt.Sprintf(`'umask 0; echo $DB %s | tee copy ${TMPDIR:-/tmp}/copy; touch %s/task.%s; exec sleep 3600'`, argCanary, ready, name)
 	}
 	const env, flags = "export DB=" + inputCanary + "\n", " --require host=host1 --env DB "
-	start := func(name, command string) *e2e.SparkProcess {
+	start := func(name, command string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, name, nil, append(x.client.as(ann), "bash", "-euc", env+"exec "+command)...)
 	}
 	x.client.shell(t, ann, env+makeInputs+`

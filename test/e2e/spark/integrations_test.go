@@ -54,7 +54,7 @@ func (g *guide) block(t *testing.T, heading, language string) string {
 }
 
 // run starts a script as the user.
-func (g *guide) run(t *testing.T, script string) *e2e.SparkProcess {
+func (g *guide) run(t *testing.T, script string) *e2e.LoggedProcess {
 	t.Helper()
 	return e2e.StartLogged(t, script, nil, append(g.client.as(g.user), "bash", "-euc", g.profile+script)...)
 }
@@ -154,7 +154,7 @@ func TestSparkTools_HistoryServer(t *testing.T) {
 		g.client.shell(t, "root", "useradd -m -U spark-history\n"+g.block(t, "Create the directory", "sh"))
 		g.client.shell(t, "spark-history", g.block(t, "Start the server", "sh"))
 		g.asOperator(t, g.block(t, "Tell Hearth its address", "sh"))
-		start := func(code string) *e2e.SparkProcess {
+		start := func(code string) *e2e.LoggedProcess {
 			// No worker can fit these executors, which saves their JVMs.
 			g.client.write(t, "/home/carol/job.py", `import pyspark, signal
 def context(name, logged=True):

@@ -27,7 +27,7 @@ func forEveryRelease(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
 }
 
 // startJava starts a JVM with Spark's jars. The directory first, if set, precedes them on the class path.
-func startJava(t *testing.T, s e2e.SparkInstall, first string, args ...string) *e2e.SparkProcess {
+func startJava(t *testing.T, s e2e.SparkInstall, first string, args ...string) *e2e.LoggedProcess {
 	classPath := strings.TrimPrefix(first+":"+s.Home+"/jars/*", ":")
 	return e2e.StartLogged(t, "java", nil, slices.Concat([]string{"java", e2e.QuickJIT, "-cp", classPath}, args)...)
 }

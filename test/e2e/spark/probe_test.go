@@ -56,7 +56,7 @@ func (r probeRun) arguments(exit string) []string {
 }
 
 // submit starts spark-submit in cluster mode.
-func (r probeRun) submit(t *testing.T, url, exit string, more ...string) *e2e.SparkProcess {
+func (r probeRun) submit(t *testing.T, url, exit string, more ...string) *e2e.LoggedProcess {
 	t.Helper()
 	s := r.s
 	s.Env = []string{"APP_ENV=" + awkward, "SPARK_STAGE=" + awkward}
@@ -114,7 +114,7 @@ func (m *probeManager) ended(t *testing.T, id string) (status restResponse) {
 }
 
 // waited returns the outcome of a submission with waitAppCompletion.
-func (m *probeManager) waited(t *testing.T, p *e2e.SparkProcess) probeReport {
+func (m *probeManager) waited(t *testing.T, p *e2e.LoggedProcess) probeReport {
 	t.Helper()
 	state := m.ended(t, p.AwaitLog(t, submittedAs)[1]).DriverState
 	return probeReport{"state": state, "exit code of spark-submit after " + state: fmt.Sprint(p.Wait(t))}
@@ -189,7 +189,7 @@ var probePaths = []struct {
 	}},
 	// Hearth's own client takes the command line with which spark-submit reaches Standalone.
 	{"hearth-spark-submit", func(t *testing.T, r probeRun) func() probeReport {
-		var p *e2e.SparkProcess
+		var p *e2e.LoggedProcess
 		options := r.options("--master", r.url, "--deploy-mode", "cluster", "--properties-file", r.inputs+"/job.properties", "file:"+r.jar)
 		if args := append(options, r.arguments("0")...); r.hearth == nil {
 			p = r.s.Start(t, nil, "spark-submit", args...)

@@ -26,7 +26,7 @@ type rigHost struct {
 	public, private string
 	hub, cable      string // the bridge's namespace, and the host's port on the bridge
 	holder          int    // the process that keeps the mount namespace alive
-	master, worker  *e2e.SparkProcess
+	master, worker  *e2e.LoggedProcess
 }
 
 // boot creates the host's file system with testdata/host.sh. Test cleanup kills all its processes.
@@ -99,7 +99,7 @@ func (h *rigHost) write(t testing.TB, name, text string) {
 }
 
 // startUnit runs the command of a systemd unit in deploy as that unit's user.
-func (h *rigHost) startUnit(t *testing.T, name string) *e2e.SparkProcess {
+func (h *rigHost) startUnit(t *testing.T, name string) *e2e.LoggedProcess {
 	t.Helper()
 	unit := e2e.ReadText(t, e2e.RepoPath("deploy/"+name+".service"))
 	setting := func(key string) string {

@@ -281,7 +281,7 @@ func (r *rig) login(user string) []string {
 }
 
 // start starts a command, such as hearth or curl, on the client host as the submitter.
-func (r *rig) start(t testing.TB, argv ...string) *e2e.SparkProcess {
+func (r *rig) start(t testing.TB, argv ...string) *e2e.LoggedProcess {
 	t.Helper()
 	return e2e.StartLogged(t, argv[0], nil, append(r.login(rigSubmitter), argv...)...)
 }

@@ -79,7 +79,7 @@ func TestSparkDeployment_Secrets(t *testing.T) {
 		url, out := r.startPostgres(t, postgres), r.tempDir(t)
 		script := r.share(t, e2e.SparkTestdata(t, "secrets_job.py"))
 		r.client.shell(t, ann, "echo "+dbPassword+" | hearth secret set shop-db")
-		start := func(name, command string) *e2e.SparkProcess {
+		start := func(name, command string) *e2e.LoggedProcess {
 			return e2e.StartLogged(t, name, nil, append(r.client.as(ann), "bash", "-c", command+"; echo exited $?")...)
 		}
 		small := fmt.Sprintf(" --total-executor-cores 1 -c spark.driver.extraJavaOptions=%q -c spark.executor.extraJavaOptions=%[1]q ", e2e.QuickJVM)

@@ -124,7 +124,7 @@ type notice struct {
 	URL    string
 }
 
-func (r guideRig) awaitNotice(t *testing.T, receiver *e2e.SparkProcess, kind model.EventKind) (n notice) {
+func (r guideRig) awaitNotice(t *testing.T, receiver *e2e.LoggedProcess, kind model.EventKind) (n notice) {
 	t.Helper()
 	body := receiver.AwaitLog(t, fmt.Sprintf(`received (.*%q.*)\n`, kind))[1]
 	t.Log(body)
@@ -136,7 +136,7 @@ func (r guideRig) awaitNotice(t *testing.T, receiver *e2e.SparkProcess, kind mod
 }
 
 // wantFailureNotice checks the notification of the run at due, and opens its link as Ann.
-func (r guideRig) wantFailureNotice(t *testing.T, receiver *e2e.SparkProcess, due time.Time) {
+func (r guideRig) wantFailureNotice(t *testing.T, receiver *e2e.LoggedProcess, due time.Time) {
 	t.Helper()
 	n := r.awaitNotice(t, receiver, model.EventFailed)
 	wantMatches(t, n.Text, "exit")
@@ -167,7 +167,7 @@ func (c *clicks) follow(t *testing.T, heading string, replace ...string) string 
 }
 
 // deploy submits a version of the example, and returns its ID. The client waits until the driver is placed.
-func (c *clicks) deploy(t *testing.T, heading string, version int) (id string, client *e2e.SparkProcess) {
+func (c *clicks) deploy(t *testing.T, heading string, version int) (id string, client *e2e.LoggedProcess) {
 	t.Helper()
 	c.client.write(t, "/home/ann/clicks.py", fmt.Sprintf(lockingPrologue, version)+e2e.ReadText(t, e2e.RepoPath("examples/spark/clicks.py")))
 	script := strings.ReplaceAll(c.page.Blocks(t, heading)[0], "/shared/clicks", c.dir)

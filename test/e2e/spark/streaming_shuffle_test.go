@@ -25,7 +25,7 @@ func TestSparkSecurity_StreamingShuffleNeedsConsent(t *testing.T) {
 	c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 	requireSparkSecret(t, c)
 	token, script := c.CreateToken(t, model.RoleSubmitter, ann), e2e.SparkTestdata(t, "real_time.py")
-	want := func(t *testing.T, job *e2e.SparkProcess, query, result string) {
+	want := func(t *testing.T, job *e2e.LoggedProcess, query, result string) {
 		t.Helper()
 		if got := job.AwaitLog(t, "query "+query+`: (.*)\n`)[1]; !strings.Contains(got, result) {
 			t.Errorf("the query %s: got %q, want %q", query, got, result)
