@@ -12,6 +12,11 @@ demo: build ## count words on a local cluster while killing the leader and a wor
 spark-demo: build install-spark ## the same with a PySpark job (SPARK_VERSION=x)
 	@tools/spark-demo.py bin/hearth $(CACHE)/spark/$(SPARK_VERSION)/pyspark
 
+dev: build install-spark venv-tools ## run a cluster with Spark on this machine, until Ctrl-C (SPARK_VERSION=x)
+	@uv=$$(tools/install-python.sh uv); client=$$(tools/install-python.sh connect); \
+		echo "In another terminal, first run: export PATH=$(ROOT)/bin:$$client/bin:\$$PATH"; \
+		PATH=$$uv/bin:$$PATH SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark exec bin/hearth dev
+
 ##
 ## Change it:
 

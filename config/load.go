@@ -99,6 +99,16 @@ func (c WorkerConfig) defaultWorkDir() string {
 // too, and HEARTH_CONFIG_CLIENT_MASTERS takes precedence over it. Without TLS settings, it uses the
 // stored login, unless other masters are named or env is that of a cluster-mode driver.
 func LoadClient(path string, env []string, flags *pflag.FlagSet) (ClientConfig, []string, error) {
+	return loadClient(path, env, flags, DevLogin{})
+}
+
+// LoadCLI is like LoadClient, but prefers a running `hearth dev` to the stored login. It is for programs that show
+// the warning about that to their user.
+func LoadCLI(path string, env []string, flags *pflag.FlagSet) (ClientConfig, []string, error) {
+	return loadClient(path, env, flags, FindDevLogin(env))
+}
+
+func loadClient(path string, env []string, flags *pflag.FlagSet, dev DevLogin) (ClientConfig, []string, error) {
 	src, err := readFile(path)
 	if err != nil {
 		return ClientConfig{}, nil, err
@@ -114,10 +124,11 @@ func LoadClient(path string, env []string, flags *pflag.FlagSet) (ClientConfig, 
 	if c.TokenFile == "" {
 		c.TokenFile = findToken(c.TLS)
 	}
-	if err := c.useLogin(env, l.sources["client.masters"] != ""); err != nil {
+	warnings, err := c.useLogin(env, dev, l.sources["client.masters"] != "")
+	if err != nil {
 		return ClientConfig{}, nil, err
 	}
-	return c, v.warnings, nil
+	return c, append(v.warnings, warnings...), nil
 }
 
 // abs makes a path absolute, so that logs show it in full and a later chdir does not affect it.
@@ -223,6 +234,9 @@ func (l *loader) testEnvironment(keys []key, env []string) {
 		}
 	}
 }
+
+// Getenv is os.Getenv for a list as from os.Environ. The last entry for a name wins.
+func Getenv(env []string, name string) string { return variables(env)[name] }
 
 func variables(env []string) map[string]string {
 	vars := make(map[string]string)

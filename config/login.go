@@ -87,23 +87,46 @@ func SaveLogin(dir string, masters []string, caFile string, token model.Secret) 
 	return nil
 }
 
-// useLogin completes c from the stored login. Its token goes only to its masters, verified by its CA.
-// A cluster-mode driver can have its owner's home directory, but keeps its own credential.
-func (c *ClientConfig) useLogin(env []string, mastersNamed bool) error {
+// useLogin completes c from the login of a running `hearth dev`, or else from the stored one. A token goes only to
+// its masters, verified by its CA. A cluster-mode driver can have its owner's home directory, but keeps its own
+// credential.
+func (c *ClientConfig) useLogin(env []string, dev DevLogin, mastersNamed bool) (warnings []string, err error) {
 	if c.TLS.Enabled() || variables(env)["HEARTH_DRIVER_ID"] != "" {
-		return nil
+		return nil, nil
 	}
-	login, err := ReadLogin(LoginDir(env))
+	stored, storedErr := ReadLogin(LoginDir(env))
+	if dev.Running() {
+		login, _ := ReadLogin(dev.Dir) // `hearth dev` is about to replace a login that cannot be read
+		if !login.Login && !mastersNamed {
+			return nil, errors.New("hearth dev is still starting: wait until it says that the cluster is ready")
+		}
+		if stored.Login && !mastersNamed {
+			warnings = []string{"using hearth dev; for your other cluster, add --masters " +
+				strings.Join(stored.Masters, ",")}
+		}
+		if c.adopt(login, mastersNamed) {
+			return warnings, nil
+		}
+	}
+	c.adopt(stored, mastersNamed)
+	return nil, storedErr
+}
+
+// adopt completes c from a login, unless there is none or c names other masters. It reports whether it has done so.
+func (c *ClientConfig) adopt(login ClientConfig, mastersNamed bool) bool {
 	if !login.Login {
-		return err
+		return false
 	}
 	if mastersNamed {
 		if slices.ContainsFunc(c.Masters, func(addr string) bool { return !slices.Contains(login.Masters, addr) }) {
-			return nil
+			return false
 		}
 		login.Masters = c.Masters
 	}
 	login.TokenFile = cmp.Or(c.TokenFile, login.TokenFile)
 	*c = login
-	return nil
+	return true
 }
+
+// LoginDir returns the directory of the login that c comes from. It requires c.Login.
+func (c *ClientConfig) LoginDir() string { return filepath.Dir(c.TLS.CAFile) }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/gofrs/flock"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -51,4 +52,39 @@ func TestSaveLogin_KeepsRevocationsOfTheSameCA(t *testing.T) {
 			t.Errorf("%+v: got %q, error %v", step, got, err)
 		}
 	}
+}
+
+func TestLoadCLI_PrefersDevOnlyWhileItRuns(t *testing.T) {
+	t.Parallel()
+	env, ca := []string{"HOME=" + t.TempDir()}, filepath.Join(t.TempDir(), "ca.pem")
+	dev, stored := FindDevLogin(env), LoginDir(env)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := func(dir string, warningCount int, more ...string) {
+		t.Helper()
+		got, warnings, err := LoadCLI("", append(more, env...), nil)
+		if err != nil || got.LoginDir() != dir || len(warnings) != warningCount {
+			t.Errorf("got %+v, %q, %v; want the login in %s and %d warnings", got, warnings, err, dir, warningCount)
+		}
+	}
+	must(os.WriteFile(ca, []byte("ca"), 0o600))
+	must(SaveLogin(stored, []string{"a:7070"}, ca, "real"))
+	lock := flock.New(dev.LockFile)
+	must(lock.Lock())
+	if got, _, err := LoadCLI("", env, nil); err == nil {
+		t.Errorf("while hearth dev starts: got %+v, want an error", got)
+	}
+	must(SaveLogin(dev.Dir, []string{"127.0.0.1:7404"}, ca, "trial"))
+	want(dev.Dir, 1)
+	want(dev.Dir, 0, "HEARTH_MASTERS=127.0.0.1:7404")
+	want(stored, 0, "HEARTH_MASTERS=a")
+	if got, _, _ := LoadClient("", env, nil); got.LoginDir() != stored {
+		t.Errorf("a Go program: got %+v, want the stored login", got)
+	}
+	must(lock.Close())
+	want(stored, 0)
 }

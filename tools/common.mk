@@ -95,7 +95,7 @@ need = hash $(1) 2>/dev/null || \
 # $(call want,COMMANDS,PACKAGES) is need for tools without which some tests skip.
 want = { $(need); } || echo "the tests that need $(1) are skipped" >&2
 
-.PHONY: cc netns-tools disk-tools e2e-tools rig-tools
+.PHONY: cc netns-tools disk-tools venv-tools e2e-tools rig-tools
 cc: # for the race detector
 	@command -v clang >/dev/null || { $(call need,gcc,gcc libc6-dev); }
 
@@ -105,10 +105,12 @@ netns-tools:
 disk-tools: # for the tests of power loss
 	@$(call want,mkfs.ext4,e2fsprogs)
 
-e2e-tools: netns-tools disk-tools
+venv-tools:
+	@python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
+
+e2e-tools: netns-tools disk-tools venv-tools
 	@$(call need,curl jq,curl jq)
 	@$(call want,parallel,parallel)
-	@python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
 	@command -v google-chrome >/dev/null || $(call want,chromium,chromium)
 
 rig-tools: e2e-tools # the rig's users cannot run a Python from root's home directory

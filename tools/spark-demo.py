@@ -71,9 +71,7 @@ def follow(lines, log, masters):
 
 def run(home, work):
     say("starting 3 masters and 2 workers")
-    cluster = json.loads(hearth(
-        "demo", "--keep", "--no-job", "--dir", work / "cluster", "--worker-count", "2", "--spark-home", home,
-        "-o", "json"))
+    cluster = json.loads(hearth("demo", "start", work / "cluster", "--worker-count", "2", "--spark-home", home))
     os.environ.update(cluster["env"])
     url = "spark://" + ",".join(m["spark"] for m in cluster["masters"])
     files = sorted(f for package in ("sql", "ml") for f in (home / package).glob("[a-z]*.py"))
@@ -109,7 +107,7 @@ def main():
     except (Failure, KeyboardInterrupt) as e:
         sys.exit(f"spark-demo: {str(e) or 'interrupted'}\nlogs and data are in {work}")
     finally:
-        subprocess.run([sys.argv[1], "demo", "--stop", "--dir", work / "cluster"])
+        subprocess.run([sys.argv[1], "demo", "stop", work / "cluster"])
     shutil.rmtree(work)
     print(f"spark-demo: OK in {time.monotonic() - START:.1f} s")
 

@@ -29,10 +29,10 @@ func TokenFile(dir string) string { return filepath.Join(TLSDir(dir, ClientName)
 // dir.
 func TLSDir(dir, name string) string { return filepath.Join(dir, CredentialsDir, name) }
 
-// ClientTLS loads the client TLS configuration of the cluster in dir.
-func ClientTLS(dir string) (*tls.Config, error) {
+// ClientTLS loads a client's TLS configuration with the certificate of name, such as ClientName, of the cluster in dir.
+func ClientTLS(dir, name string) (*tls.Config, error) {
 	var files tlsconf.Files
-	files.CAFile, files.CertFile, files.KeyFile = config.TLS{Dir: TLSDir(dir, ClientName)}.Paths()
+	files.CAFile, files.CertFile, files.KeyFile = config.TLS{Dir: TLSDir(dir, name)}.Paths()
 	source, err := tlsconf.Load(files)
 	if err != nil {
 		return nil, fmt.Errorf("load client certificate: %w", err)

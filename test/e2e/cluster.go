@@ -115,7 +115,7 @@ func NewClusterOf(t *testing.T, binary string, s Size) *Cluster {
 	c.Markers["DEMO_OF_HEARTH="+c.Dir] = true
 	t.Cleanup(func() { _ = dirtree.RemovePath(c.Dir) }) // TempDir cannot remove a read-only Python environment
 	t.Cleanup(func() { c.end(t) })
-	args := append([]string{"demo", "--keep", "--no-job", "--dir", c.Dir, "-o", "json"}, s.args()...)
+	args := append([]string{"demo", "start", c.Dir}, s.args()...)
 	if Secure() {
 		args = append(args, "--secure")
 	}
@@ -365,7 +365,7 @@ func (c *Cluster) takeDown(t *testing.T) {
 			n.killWithChildren(t)
 		}
 	}
-	// demo --stop does not know about restarted daemons. Stop workers first so that they can notify
+	// demo stop does not know about restarted daemons. Stop workers first so that they can notify
 	// the leader.
 	for _, list := range [][]*Node{c.Workers, c.Masters} {
 		alive := Living(list)
@@ -377,9 +377,9 @@ func (c *Cluster) takeDown(t *testing.T) {
 		}
 	}
 	// This waits for the processes that demo started.
-	r := StartBinary(t, c.Binary, nil, "", "demo", "--stop", "--dir", c.Dir).Wait(t)
+	r := StartBinary(t, c.Binary, nil, "", "demo", "stop", c.Dir).Wait(t)
 	if r.Code != 0 {
-		t.Errorf("hearth demo --stop: code %d: %s", r.Code, r.Stderr)
+		t.Errorf("hearth demo stop: code %d: %s", r.Code, r.Stderr)
 	}
 	if left := ScanProcs(c.Markers); len(left) > 0 {
 		t.Errorf("processes outlived the cluster:\n%s", ListProcs(left))

@@ -1,5 +1,5 @@
 // Package e2e is the harness of the end-to-end tests, which run the hearth binary as real processes
-// and kill, pause and firewall them. It starts clusters with "hearth demo --keep --no-job". After
+// and kill, pause and firewall them. It starts clusters with "hearth demo start". After
 // each test, all live masters must have the same state hash and no process may be left behind.
 //
 // The tests are in the subdirectories, by subject, and in test/bench/compare. They need the e2e

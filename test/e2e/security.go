@@ -53,7 +53,7 @@ func accessOf(t testing.TB, dir string, env map[string]string) Access {
 	slices.Sort(a.Env)
 	if Secure() {
 		var err error
-		if a.TLS, err = localcluster.ClientTLS(dir); err != nil {
+		if a.TLS, err = localcluster.ClientTLS(dir, localcluster.ClientName); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -75,9 +75,6 @@ func TestDocs_UseExistingCommandsAndFlags(t *testing.T) {
 					t.Errorf("%s: %s: %s has no --%s", path, line, cmd.CommandPath(), m[1])
 				}
 			}
-			if strings.Contains(line, "--no-job") && !strings.Contains(line, "--keep") {
-				t.Errorf("%s: %s: --no-job needs --keep", path, line)
-			}
 		}
 	}
 	if seen < 100 {

@@ -85,7 +85,7 @@ func Tree(s cmdutil.Streams) *cobra.Command {
 		Long: `Hearth runs Apache Spark and other batch jobs on your own machines. It shares them
 fairly between users, and jobs keep running when a master fails.
 
-To try it, run "hearth demo". To install a cluster, see "hearth cluster".`,
+To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 		Example: `  hearth spark submit --follow etl.py   # run a PySpark job and print its output
   hearth job list                       # what runs or waits; add --all for past jobs
   hearth why etl.py                     # why that job waits or has failed
@@ -136,7 +136,7 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 		app.NewWait(s), app.NewRerun(s), app.NewSchedule(s), operator.NewSecret(s), run, app.NewUsage(s),
 		operator.NewLogout(s))
 	group("operate", "Run a cluster:",
-		dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker, operator.NewQueue(s),
+		dev.NewDev(s), dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker, operator.NewQueue(s),
 		operator.NewUser(s), operator.NewGroup(s), operator.NewSettings(s), operator.NewWebhook(s), tools)
 	root.AddCommand(newVersion(s), daemon.NewSupervisor(s), daemon.NewExecutor(s))
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
-	"github.com/hearthd/hearth/cmd/internal/demo"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
 	"github.com/hearthd/hearth/workerd/admin"
 )
@@ -32,7 +31,6 @@ var jsonOutputs = []struct {
 	{"operator audit", operator.AuditView{}},
 	{"operator audit -f, for each line", api.AuditView{}},
 	{"operator ca show", operator.CAView{}},
-	{"demo --keep --no-job", demo.Cluster{}},
 	{"worker drain, worker undrain", operator.DrainedView{}},
 	{"spark connect list", api.ConnectServersView{}},
 	{"cluster remove, kill, operator raft transfer, operator raft leave, queue set, queue delete", cmdutil.DoneView{}},

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -48,20 +47,17 @@ func (c *cluster) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := secretkeys.AddKey(filepath.Join(c.cfg.Dir, secretsKeyFile)); err != nil {
-		return err
-	}
-	args := c.masterArgs()
-	for n := range c.cfg.Masters {
-		own := args
-		if n > 0 {
-			// The first master's port is only known once it is listening.
-			own = append(slices.Clip(args), "--join", c.masters[0].endpoints.Serf)
-		}
-		if err := c.add(&c.masters, fmt.Sprintf("master-%d", n+1), own); err != nil {
+	if keyFile := filepath.Join(c.cfg.Dir, secretsKeyFile); !exists(keyFile) {
+		if _, err := secretkeys.AddKey(keyFile); err != nil {
 			return err
 		}
-		if n == 0 {
+	}
+	for n := range c.cfg.Masters {
+		args, env := c.masterArgs(n)
+		if err := c.add(&c.masters, fmt.Sprintf("master-%d", n+1), args, env); err != nil {
+			return err
+		}
+		if n == 0 { // the others join it, and its port is only known once it is listening
 			if err := c.masters[0].await(ctx, localcluster.ListeningFile); err != nil {
 				return err
 			}
@@ -71,17 +67,20 @@ func (c *cluster) start(ctx context.Context) error {
 		return err
 	}
 	for n := range c.cfg.Workers {
-		if err := c.add(&c.workers, fmt.Sprintf("worker-%d", n+1), c.workerArgs()); err != nil {
+		if err := c.add(&c.workers, fmt.Sprintf("worker-%d", n+1), c.workerArgs(), c.keys()); err != nil {
 			return err
 		}
 	}
 	return c.awaitReady(ctx)
 }
 
-func (c *cluster) masterArgs() []string {
-	args := append([]string{"master"}, localcluster.LoopbackArgs(
-		"--raft-port", "0", "--spark-port", "0", "--bootstrap-expect", strconv.Itoa(c.cfg.Masters),
-	)...)
+// masterArgs returns the arguments and variables of master n, counted from 0.
+func (c *cluster) masterArgs(n int) (args, env []string) {
+	args = append([]string{"master", "--bootstrap-expect", strconv.Itoa(c.cfg.Masters)}, c.joinArgs()...)
+	if c.cfg.dev {
+		return append(args, "--spark-secret-file", c.cfg.sparkSecretFile()), append(c.keys(), c.cfg.devKeys(n)...)
+	}
+	args = append(args, localcluster.LoopbackArgs("--raft-port", "0", "--spark-port", "0")...)
 	if !c.cfg.Secure { // the flag would open the REST port of a secured cluster
 		args = append(args, "--spark-rest-port", "0")
 	}
@@ -91,15 +90,28 @@ func (c *cluster) masterArgs() []string {
 			args = append(args, "--spark-secret-file", c.cfg.sparkSecretFile())
 		}
 	}
-	return args
+	return args, c.keys()
+}
+
+// joinArgs names the first master that is running, if any.
+func (c *cluster) joinArgs() []string {
+	if i := slices.IndexFunc(c.masters, (*node).Running); i >= 0 {
+		return []string{"--join", c.masters[i].endpoints.Serf}
+	}
+	return nil
 }
 
 func (c *cluster) workerArgs() []string {
-	args := append([]string{"worker"}, localcluster.LoopbackArgs(
-		"--masters", strings.Join(c.addresses(), ","), "--join", c.masters[0].endpoints.Serf,
-		"--cores", strconv.Itoa(c.cfg.WorkerCores), "--memory", c.cfg.WorkerMemory,
-		"--shared-account", // other accounts cannot enter the demo's directory
-	)...)
+	args := slices.Concat([]string{"worker"}, c.joinArgs(), localcluster.LoopbackArgs(
+		"--cores", strconv.Itoa(c.cfg.WorkerCores),
+		"--shared-account", // other accounts cannot enter the cluster's directory
+	))
+	for _, m := range c.masters {
+		args = append(args, "--masters", m.endpoints.GRPC)
+	}
+	if c.cfg.WorkerMemory != "" {
+		args = append(args, "--memory", c.cfg.WorkerMemory)
+	}
 	for _, home := range c.cfg.SparkHomes {
 		args = append(args, "--spark-home", home)
 	}
@@ -112,49 +124,17 @@ func (c *cluster) keys() []string {
 		config.EnvName("secrets.key_file") + "=" + filepath.Join(c.cfg.Dir, secretsKeyFile),
 		config.EnvName("worker.shared_secrets") + "=true",
 		// A class cache takes longer to create than it would save in a temporary cluster.
-		config.EnvName("spark.class_sharing") + "=false",
+		config.EnvName("spark.class_sharing") + "=" + strconv.FormatBool(c.cfg.dev),
 	}
 }
 
-func (c *cluster) add(to *[]*node, name string, args []string) error {
-	n, err := c.cfg.start(name, args, c.keys(), c.sec)
+func (c *cluster) add(to *[]*node, name string, args, env []string) error {
+	n, err := c.cfg.start(name, args, env, c.sec)
 	if err != nil {
 		return err
 	}
 	*to = append(*to, n)
 	return c.save()
-}
-
-// restart relaunches killed daemons with their existing data directories.
-func (c *cluster) restart(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("timed out after %s", startTimeout))
-	defer cancel()
-	serf := ""
-	for _, m := range c.masters {
-		if m.Running() {
-			serf = m.endpoints.Serf
-		}
-	}
-	for _, list := range [][]*node{c.masters, c.workers} {
-		for n, old := range list {
-			if old.Running() {
-				continue
-			}
-			args := append(c.masterArgs(), "--join", serf)
-			if strings.HasPrefix(old.Name, "worker") {
-				args = append(slices.Clip(old.args), "--join", serf)
-			}
-			back, err := c.cfg.start(old.Name, args, c.keys(), c.sec)
-			if err != nil {
-				return err
-			}
-			list[n] = back
-			if err := c.save(); err != nil {
-				return err
-			}
-		}
-	}
-	return c.awaitReady(ctx)
 }
 
 func awaitAll(ctx context.Context, nodes []*node, file string) error {

@@ -15,10 +15,8 @@ const (
 	DefaultWorkers     = 3
 	DefaultWorkerCores = 4
 
-	maxMasters    = 9
-	maxWorkers    = 64
-	minJobMasters = 3
-	minJobWorkers = 2
+	maxMasters = 9
+	maxWorkers = 64
 )
 
 // DefaultWorkerMemory is the memory each worker offers. It is only used for scheduling and is not
@@ -36,64 +34,51 @@ func (e usageError) Unwrap() error { return e.error }
 
 func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
-// Config configures Run.
+// Config configures Run, Start and RunDev.
 type Config struct {
 	// Exe is the path of the hearth binary.
 	Exe string
 	// Env is the caller's environment; its HEARTH_ variables are not passed on.
 	Env []string
 	// Dir holds data and logs. If it is empty, Run uses a temporary directory and removes it unless
-	// the demo fails or Keep is set.
+	// the demo fails.
 	Dir string
-	// Input is the directory to count. It defaults to the .go files of the Go distribution.
+	// Input is the directory to count. It defaults to the .go files of the Go distribution, or else to
+	// generated text.
 	Input string
 
 	Masters      int
 	Workers      int
 	WorkerCores  int
-	WorkerMemory string // such as "4g"
+	WorkerMemory string // such as "4g"; empty for the worker's default
 	// SparkHomes are the workers' Spark installations.
 	SparkHomes []string
 
 	// Secure enables mutual TLS, gossip encryption and access tokens.
 	Secure bool
-	// Keep leaves the cluster running.
-	Keep bool
-	// NoJob only starts the cluster. It requires Keep.
-	NoJob bool
+	// FirstPort is the lowest port of the masters of RunDev, or 0 to let the kernel choose.
+	FirstPort int
 	// Out receives the timeline.
 	Out io.Writer
+
+	dev bool // the cluster is that of RunDev
 }
 
-// Validate reports all invalid fields in one error that matches ErrUsage.
-func (c Config) Validate() error {
+// validate reports all invalid fields in one error that matches ErrUsage.
+func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if c.NoJob && !c.Keep {
-		bad("--no-job requires --keep")
+	if c.Masters < 1 || c.Masters > maxMasters {
+		bad("--master-count %d: must be from 1 to %d", c.Masters, maxMasters)
 	}
-	if c.NoJob && c.Input != "" {
-		bad("--no-job and --input are mutually exclusive")
-	}
-	leastMasters, leastWorkers, why := 1, 1, ""
-	if !c.NoJob {
-		leastMasters, leastWorkers, why = minJobMasters, minJobWorkers, " (the demo kills one)"
-	}
-	if c.Masters < leastMasters || c.Masters > maxMasters {
-		bad("--master-count %d: must be from %d to %d%s", c.Masters, leastMasters, maxMasters, why)
-	}
-	if c.Workers < leastWorkers || c.Workers > maxWorkers {
-		bad("--worker-count %d: must be from %d to %d%s", c.Workers, leastWorkers, maxWorkers, why)
+	if c.Workers < 1 || c.Workers > maxWorkers {
+		bad("--worker-count %d: must be from 1 to %d", c.Workers, maxWorkers)
 	}
 	if c.WorkerCores < 1 {
 		bad("--worker-cores %d: must be at least 1", c.WorkerCores)
 	}
-	memory, err := model.ParseMemory(c.WorkerMemory)
-	switch {
-	case err != nil:
+	if _, err := model.ParseMemory(c.WorkerMemory); err != nil && c.WorkerMemory != "" {
 		bad("--worker-memory %q: %w", c.WorkerMemory, err)
-	case !c.NoJob && memory < executorMemoryMiB:
-		bad("--worker-memory %s: must be at least %d MiB to fit an executor", c.WorkerMemory, executorMemoryMiB)
 	}
 	if len(errs) > 0 {
 		return usageError{errors.Join(errs...)}

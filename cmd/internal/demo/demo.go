@@ -37,7 +37,7 @@ type Worker struct {
 	HTTP string `json:"http"`
 }
 
-// Cluster describes a cluster that Run left running. Env holds the environment variables that
+// Cluster describes a running cluster. Env holds the environment variables that
 // clients need to connect.
 type Cluster struct {
 	Masters []Master          `json:"masters"`
@@ -45,78 +45,75 @@ type Cluster struct {
 	Env     map[string]string `json:"env"`
 }
 
-// Run runs the demo and blocks until it finishes. With Config.Keep it returns the running cluster
-// and its directory. Otherwise, or on failure or cancellation, it stops all processes.
-func Run(ctx context.Context, cfg Config) (left *Cluster, dir string, err error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, "", err
-	}
-	cfg.SparkHomes, err = findSparkHomes(cfg.SparkHomes)
-	if err != nil {
-		return nil, "", err
-	}
+// Run runs the demo on a cluster of the default size, and stops all processes before it returns.
+func Run(ctx context.Context, cfg Config) error {
+	cfg.Masters, cfg.Workers = DefaultMasters, DefaultWorkers
+	cfg.WorkerCores, cfg.WorkerMemory = DefaultWorkerCores, DefaultWorkerMemory
 	tl := newTimeline(cfg.Out)
-	var in *input
-	if !cfg.NoJob {
-		// Validate the input before starting any process.
-		in, err = findInput(ctx, cfg.Input, cfg.Env)
-		if err != nil {
-			return nil, "", err
-		}
+	in, err := findInput(ctx, cfg.Input, cfg.Env)
+	if err != nil {
+		return err
 	}
+	defer in.remove()
 	temporary := cfg.Dir == ""
 	cfg.Dir, err = prepareDir(cfg.Dir)
 	if err != nil {
-		return nil, "", err
+		return err
 	}
 	c := &cluster{cfg: cfg}
-	left, err = play(ctx, cfg, tl, c, in)
-	if left != nil {
-		return left, cfg.Dir, nil
-	}
+	err = play(ctx, cfg, tl, c, in)
 	if stopErr := c.stop(context.WithoutCancel(ctx)); stopErr != nil {
 		err = errors.Join(err, fmt.Errorf("stop the cluster: %w", stopErr))
 	}
 	if err != nil && ctx.Err() == nil {
-		return nil, cfg.Dir, fmt.Errorf("%w\nlogs and data are in %s", err, cfg.Dir)
+		return fmt.Errorf("%w\nlogs and data are in %s", err, cfg.Dir)
 	}
 	if temporary {
 		err = errors.Join(err, dirtree.RemovePath(cfg.Dir))
 	}
 	if err != nil {
-		return nil, "", err
+		return err
 	}
 	tl.logf("all processes stopped")
 	tl.plain("demo: OK in %.1f s", time.Since(tl.start).Seconds())
-	return nil, "", nil
+	return nil
 }
 
-// play starts the cluster, runs the word count and verifies the result.
-func play(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input) (*Cluster, error) {
-	tl.logf("starting %d masters and %d workers in %s", cfg.Masters, cfg.Workers, cfg.Dir)
-	if err := c.start(ctx); err != nil {
+// Start starts a new cluster in cfg.Dir, which runs in the background until Stop. Tests use it.
+func Start(ctx context.Context, cfg Config) (running *Cluster, err error) {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	leader, err := c.awaitLeader(ctx)
+	cfg.SparkHomes, err = findSparkHomes("--spark-home", cfg.SparkHomes...)
 	if err != nil {
 		return nil, err
 	}
+	cfg.Dir, err = prepareDir(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{cfg: cfg}
+	if err = c.start(ctx); err == nil {
+		running, err = c.describe(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.stop(context.WithoutCancel(ctx)))
+	}
+	return running, nil
+}
+
+// play starts the cluster, runs the word count and verifies the result.
+func play(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input) error {
+	tl.logf("starting %d masters and %d workers in %s", cfg.Masters, cfg.Workers, cfg.Dir)
+	if err := c.start(ctx); err != nil {
+		return err
+	}
+	leader, err := c.awaitLeader(ctx)
+	if err != nil {
+		return err
+	}
 	tl.logf("cluster is ready; leader is %s (%s)", leader.Name, leader.endpoints.ID)
-	if !cfg.NoJob {
-		if err := playJob(ctx, cfg, tl, c, in, leader); err != nil {
-			return nil, err
-		}
-	}
-	if !cfg.Keep {
-		return nil, nil //nolint:nilnil // nothing is left running
-	}
-	if !cfg.NoJob {
-		if err := c.restart(ctx); err != nil {
-			return nil, fmt.Errorf("restart killed nodes: %w", err)
-		}
-		tl.logf("restarted the killed master and worker")
-	}
-	return c.describe(ctx)
+	return playJob(ctx, cfg, tl, c, in, leader)
 }
 
 func playJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input, leader *node) error {

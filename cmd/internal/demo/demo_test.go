@@ -53,32 +53,29 @@ func TestCluster_JSON(t *testing.T) {
 
 func TestConfig_Validate(t *testing.T) {
 	good := Config{Masters: DefaultMasters, Workers: DefaultWorkers, WorkerCores: DefaultWorkerCores, WorkerMemory: DefaultWorkerMemory}
-	if err := good.Validate(); err != nil {
+	if err := good.validate(); err != nil {
 		t.Fatalf("the defaults: %v", err)
 	}
 	small := good
-	small.Keep, small.NoJob, small.Masters, small.Workers, small.WorkerMemory = true, true, 1, 1, "1m"
-	if err := small.Validate(); err != nil {
-		t.Errorf("one of each without a job: %v", err)
+	small.Masters, small.Workers, small.WorkerMemory = 1, 1, "1m"
+	if err := small.validate(); err != nil {
+		t.Errorf("one of each: %v", err)
 	}
 	for _, tc := range []struct {
 		name   string
 		change func(*Config)
 		want   string
 	}{
-		{"too few masters", func(c *Config) { c.Masters = 1 }, "--master-count 1"},
+		{"too few masters", func(c *Config) { c.Masters = 0 }, "--master-count 0"},
 		{"too many masters", func(c *Config) { c.Masters = 10 }, "--master-count 10"},
-		{"too few workers", func(c *Config) { c.Workers = 1 }, "--worker-count 1"},
+		{"too few workers", func(c *Config) { c.Workers = 0 }, "--worker-count 0"},
 		{"no cores", func(c *Config) { c.WorkerCores = 0 }, "--worker-cores 0"},
 		{"invalid memory", func(c *Config) { c.WorkerMemory = "much" }, "--worker-memory"},
-		{"too little memory", func(c *Config) { c.WorkerMemory = "100m" }, "512 MiB"},
-		{"no-job without keep", func(c *Config) { c.NoJob = true }, "--keep"},
-		{"no-job with input", func(c *Config) { c.NoJob, c.Keep, c.Input = true, true, "/" }, "--input"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := good
 			tc.change(&c)
-			err := c.Validate()
+			err := c.validate()
 			if !errors.Is(err, ErrUsage) || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("got error %v, want a usage error with %q", err, tc.want)
 			}
@@ -171,9 +168,13 @@ func TestFindInput_Sources(t *testing.T) {
 	if _, err := findInput(t.Context(), filepath.Join(dir, "missing"), nil); !errors.Is(err, ErrUsage) {
 		t.Errorf("missing directory: got error %v, want a usage error", err)
 	}
-	_, err := findInput(t.Context(), "", []string{"PATH=" + dir})
-	if !errors.Is(err, ErrUsage) || !strings.Contains(err.Error(), "--input DIR") {
-		t.Errorf("without Go: got error %v, want the hint", err)
+	generated, err := findInput(t.Context(), "", []string{"PATH=" + dir})
+	if err != nil || !exists(generated.files[0]) {
+		t.Fatalf("without Go: got %v, want generated files", err)
+	}
+	generated.remove()
+	if exists(generated.files[0]) {
+		t.Error("the generated files are left")
 	}
 
 	for _, name := range []string{"src/a.go", "src/b.txt", "c.go"} {

@@ -37,7 +37,7 @@ func prepareDir(dir string) (string, error) {
 	s, err := loadState(dir)
 	switch {
 	case err == nil && s.running():
-		return "", usagef("--dir %s: a demo is already running; stop it with hearth demo --stop --dir %s", dir, dir)
+		return "", usagef("--dir %s: a demo is already running; stop it with hearth demo stop %s", dir, dir)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return "", usagef("--dir: %w", err)
 	}
@@ -72,4 +72,9 @@ func clean(dir string) error {
 		}
 	}
 	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/hearthd/hearth/config"
 )
 
 const (
@@ -29,17 +31,19 @@ type input struct {
 	// tasks holds indexes into files. Each file appears in exactly passes tasks.
 	tasks  [][]int
 	passes int
+	// generated is the temporary directory of the files, if the demo has written them.
+	generated string
 }
 
-// findInput lists the files in dir, or those of the Go distribution if dir is empty. All errors
-// match ErrUsage.
+// findInput lists the files in dir, or those of the Go distribution if dir is empty. Without Go, it
+// generates files. Errors about dir match ErrUsage.
 func findInput(ctx context.Context, dir string, env []string) (*input, error) {
 	in := &input{what: "files of " + dir}
 	suffix := ""
 	if dir == "" {
 		root := goRoot(ctx, env)
 		if root == "" {
-			return nil, usagef("no Go distribution found; choose files to count with --input DIR")
+			return generateInput()
 		}
 		dir, suffix, in.what = root, ".go", ".go files of "+root
 	}
@@ -66,14 +70,32 @@ func findInput(ctx context.Context, dir string, env []string) (*input, error) {
 	return in, nil
 }
 
+// generateInput writes one file for each task. Their lengths differ, so that the check notices swapped results.
+func generateInput() (*input, error) {
+	dir, err := os.MkdirTemp("", "hearth-demo-input-")
+	if err != nil {
+		return nil, fmt.Errorf("generate the input: %w", err)
+	}
+	in := &input{what: "generated files", generated: dir}
+	for n := range minTasks {
+		path := filepath.Join(dir, fmt.Sprintf("%d.txt", n))
+		text := strings.Repeat("the cluster counts these words\n", 10*(n+1))
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			in.remove()
+			return nil, fmt.Errorf("generate the input: %w", err)
+		}
+		in.files = append(in.files, path)
+	}
+	in.tasks, in.passes = split(len(in.files))
+	return in, nil
+}
+
+// remove deletes the files if the demo has generated them.
+func (in *input) remove() { _ = os.RemoveAll(in.generated) }
+
 // goRoot returns "" if there is no Go distribution.
 func goRoot(ctx context.Context, env []string) string {
-	var candidates []string
-	for _, kv := range env {
-		if root, ok := strings.CutPrefix(kv, "GOROOT="); ok {
-			candidates = append(candidates, root)
-		}
-	}
+	candidates := []string{config.Getenv(env, "GOROOT")}
 	ctx, cancel := context.WithTimeout(ctx, goEnvTimeout)
 	defer cancel()
 	if path := lookPath("go", env); path != "" {
@@ -96,16 +118,10 @@ func goRoot(ctx context.Context, env []string) string {
 
 // lookPath is exec.LookPath with the PATH of env.
 func lookPath(name string, env []string) string {
-	for _, kv := range env {
-		list, ok := strings.CutPrefix(kv, "PATH=")
-		if !ok {
-			continue
-		}
-		for _, dir := range filepath.SplitList(list) {
-			path := filepath.Join(dir, name)
-			if st, err := os.Stat(path); err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0 {
-				return path
-			}
+	for _, dir := range filepath.SplitList(config.Getenv(env, "PATH")) {
+		path := filepath.Join(dir, name)
+		if st, err := os.Stat(path); err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0 {
+			return path
 		}
 	}
 	return ""

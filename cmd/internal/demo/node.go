@@ -4,6 +4,7 @@ import (
 	"context"
 	"os/exec"
 	"slices"
+	"syscall"
 
 	"github.com/hearthd/hearth/cmd/localcluster"
 )
@@ -11,7 +12,6 @@ import (
 // node is a master or worker process of the demo.
 type node struct {
 	*localcluster.Process
-	args      []string
 	sec       *security
 	endpoints localcluster.Endpoints
 	killed    bool // deliberately, by the demo
@@ -21,11 +21,14 @@ func (c Config) start(name string, args, env []string, sec *security) (*node, er
 	argv := slices.Concat(args, sec.args(name), []string{"--data-dir", c.nodeDir(name), "--name", name})
 	cmd := exec.Command(c.Exe, argv...) //nolint:gosec,noctx // our own binary, which may outlive this process
 	cmd.Dir, cmd.Env = c.Dir, append(c.childEnv(), env...)
+	if c.dev { // the cluster stops even if this process is killed
+		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	}
 	p, err := localcluster.Start(c.Dir, name, cmd)
 	if err != nil {
 		return nil, err
 	}
-	return &node{Process: p, args: args, sec: sec}, nil
+	return &node{Process: p, sec: sec}, nil
 }
 
 // childEnv returns the daemons' environment. The mark comes last to override an inherited one.

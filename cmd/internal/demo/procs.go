@@ -38,8 +38,8 @@ func (p procID) signal(sig syscall.Signal) error {
 // equals a mark.
 type marks []string
 
-// processes returns all marked processes except the caller. It skips unreadable processes, which
-// belong to other users.
+// processes returns all marked processes except the caller. It skips those that it may not signal,
+// because another user can put a mark in a command line.
 func (m marks) processes() []procID {
 	pids, err := proc.PIDs()
 	if err != nil {
@@ -51,7 +51,8 @@ func (m marks) processes() []procID {
 		if err != nil || s.Zombie() || pid == os.Getpid() {
 			continue
 		}
-		if m.in(proc.Environ(pid)) || m.in(proc.Cmdline(pid)) {
+		marked := m.in(proc.Environ(pid)) || m.in(proc.Cmdline(pid))
+		if marked && procID(s.ID).signal(0) == nil {
 			out = append(out, procID(s.ID))
 		}
 	}

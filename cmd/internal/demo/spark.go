@@ -1,13 +1,20 @@
 package demo
 
 import (
+	"cmp"
+	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/config"
 )
 
 // findSparkHomes returns absolute paths, because the daemons run in the demo's directory. All errors
 // match ErrUsage.
-func findSparkHomes(homes []string) ([]string, error) {
+func findSparkHomes(source string, homes ...string) ([]string, error) {
 	var out []string
 	for _, home := range homes {
 		path, err := filepath.Abs(home)
@@ -15,9 +22,60 @@ func findSparkHomes(homes []string) ([]string, error) {
 			_, err = os.Stat(filepath.Join(path, "bin", "spark-submit"))
 		}
 		if err != nil {
-			return nil, usagef("--spark-home %s: must be a Spark installation: %w", home, err)
+			return nil, usagef("%s %s: must be a Spark installation: %w", source, home, err)
 		}
 		out = append(out, path)
 	}
 	return out, nil
+}
+
+// printPySparkDir does not import PySpark, which would take a second.
+const printPySparkDir = `import importlib.util as u; print(u.find_spec("pyspark").submodule_search_locations[0])`
+
+// FindSpark sets c.Env and c.SparkHomes from the user's environment. It needs c.Exe. Spark is in SPARK_HOME, or else in
+// the packages of the Python that jobs get. The advice has a sentence for each thing that the user has yet to install.
+// The error matches ErrUsage.
+func (c *Config) FindSpark(ctx context.Context, env []string) (advice []string, err error) {
+	// Spark would otherwise listen on the address of the host's name.
+	c.Env = append(slices.Clone(env), "SPARK_LOCAL_IP=127.0.0.1")
+	bin := filepath.Dir(c.Exe)
+	if config.Getenv(env, "VIRTUAL_ENV") == "" && exists(filepath.Join(bin, "..", "pyvenv.cfg")) {
+		c.Env = append(c.Env, "PATH="+bin+":"+config.Getenv(env, "PATH")) // the user has not activated it
+	}
+	if home := config.Getenv(env, "SPARK_HOME"); home != "" {
+		c.SparkHomes, err = findSparkHomes("SPARK_HOME", home)
+		if err != nil {
+			return nil, err
+		}
+	} else if home := pySparkHome(ctx, c.Env); home != "" {
+		c.SparkHomes = []string{home}
+	}
+	switch {
+	case len(c.SparkHomes) == 0:
+		advice = append(advice, "Spark is not installed, so only other commands can run. "+
+			"Install it, and start hearth dev again:\n\n  pip install 'pyspark[connect]' 'pandas<3' uv")
+	case lookPath("uv", c.Env) == "":
+		advice = append(advice, "--requirements needs uv. To use it, run pip install uv, and start hearth dev again.")
+	}
+	if config.Getenv(env, "JAVA_HOME") == "" && lookPath("java", env) == "" {
+		advice = append(advice, "Spark needs Java 17 or 21, such as the package openjdk-17-jre-headless.")
+	}
+	return advice, nil
+}
+
+// pySparkHome returns "" if Python lacks PySpark, or has only pyspark-client, which comes without the jars.
+func pySparkHome(ctx context.Context, env []string) string {
+	python := cmp.Or(config.Getenv(env, "PYSPARK_PYTHON"), "python3")
+	if !strings.Contains(python, "/") {
+		python = lookPath(python, env)
+	}
+	cmd := exec.CommandContext(ctx, python, "-c", printPySparkDir)
+	// Python imports from its working directory, and other users may be able to write to the current one.
+	cmd.Env, cmd.Dir = env, "/"
+	out, err := cmd.Output()
+	home := strings.TrimSpace(string(out))
+	if err != nil || !exists(filepath.Join(home, "jars")) {
+		return ""
+	}
+	return home
 }

@@ -21,7 +21,7 @@ const (
 	orphanTimeout = 10 * time.Second
 )
 
-// stateFile lists the demo's processes for `hearth demo --stop`.
+// stateFile lists the demo's processes for Stop.
 const stateFile = "demo.json"
 
 // savedState is the content of stateFile.

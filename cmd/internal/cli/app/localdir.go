@@ -13,17 +13,16 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
-	"github.com/hearthd/hearth/config"
 )
 
 // dirIsOptional reports whether work may run on workers that lack the current directory. It may if no
 // worker is expected to have it, as when the user submits from a laptop. If some worker should have it,
 // the others must be skipped instead: one missing mount would otherwise lose a part of the results.
-func dirIsOptional(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session) bool {
+func dirIsOptional(ctx context.Context, c *cmdutil.Session) bool {
 	if !c.Config.Login || onSharedStorage() {
 		return false
 	}
-	if user := loginfile.ReadProfile(config.LoginDir(s.Env)).User; user != "" && user != client.UserName() {
+	if user := loginfile.ReadProfile(c.Config.LoginDir()).User; user != "" && user != client.UserName() {
 		return true // even on this machine, the work runs under another account
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmdutil.DefaultTimeout)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
@@ -47,7 +48,7 @@ func unusedLocalConfig(env []string, req submit.Request) (warnings []string) {
 	for _, name := range []string{
 		"HADOOP_CONF_DIR", "YARN_CONF_DIR", "HADOOP_USER_NAME", "HADOOP_PROXY_USER", "PYSPARK_PYTHON",
 	} {
-		value, origin := getenv(env, name), "your shell"
+		value, origin := config.Getenv(env, name), "your shell"
 		if value == "" {
 			value, origin = inScript[name], script
 		}

@@ -144,7 +144,7 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 	f.addCommonProperties(cmd, given)
 	ps.add(checkClusterMode(given))
 	props := f.defaults(env, ps)
-	if props[remoteProperty] != "" || getenv(env, "SPARK_REMOTE") != "" {
+	if props[remoteProperty] != "" || config.Getenv(env, "SPARK_REMOTE") != "" {
 		warnf(cmd, "%s and SPARK_REMOTE have no effect in cluster mode", remoteProperty)
 	}
 	maps.Copy(props, given)
@@ -188,7 +188,7 @@ func sparkVariables() map[string]string {
 // defaults returns the properties from variables and files. Later sources override earlier ones.
 func (f *sparkFlags) defaults(env []string, ps *problems) map[string]string {
 	props := map[string]string{}
-	options, err := sparkconf.SplitOptions(getenv(env, "SPARK_SUBMIT_OPTS"))
+	options, err := sparkconf.SplitOptions(config.Getenv(env, "SPARK_SUBMIT_OPTS"))
 	ps.add(wrapFlag("SPARK_SUBMIT_OPTS", err))
 	for _, option := range options {
 		if key, value, _ := strings.Cut(option, "="); strings.HasPrefix(key, "-Dspark.") {
@@ -196,7 +196,7 @@ func (f *sparkFlags) defaults(env []string, ps *problems) map[string]string {
 		}
 	}
 	for name, key := range sparkVariables() {
-		if value := getenv(env, name); value != "" {
+		if value := config.Getenv(env, name); value != "" {
 			props[key] = value
 		}
 	}
@@ -230,7 +230,7 @@ func loadProperties(into map[string]string, path string) error {
 
 // sparkConfFile returns the path of a file in Spark's configuration directory, or "" if there is none.
 func sparkConfFile(env []string, name string) string {
-	dir, home := getenv(env, "SPARK_CONF_DIR"), getenv(env, "SPARK_HOME")
+	dir, home := config.Getenv(env, "SPARK_CONF_DIR"), config.Getenv(env, "SPARK_HOME")
 	if dir == "" && home == "" {
 		return ""
 	}
@@ -253,16 +253,6 @@ func masterHosts(url string) ([]string, error) {
 		addrs = append(addrs, net.JoinHostPort(host, strconv.Itoa(config.DefaultMasterGRPCPort)))
 	}
 	return addrs, nil
-}
-
-// getenv returns the last value of a variable in env, or "".
-func getenv(env []string, name string) string {
-	for _, entry := range slices.Backward(env) {
-		if value, ok := strings.CutPrefix(entry, name+"="); ok {
-			return value
-		}
-	}
-	return ""
 }
 
 func warnf(cmd *cobra.Command, format string, args ...any) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/guard"
@@ -186,7 +187,7 @@ func (p propertiesSite) executorDefaults(
 	// spark-submit reads these variables too, but the file would override them.
 	chosen := maps.Clone(props)
 	for property, variable := range sizing.Variables() {
-		chosen[property] = cmp.Or(props[property], getenv(env, variable))
+		chosen[property] = cmp.Or(props[property], config.Getenv(env, variable))
 	}
 	return submit.SizeProperties(chosen, site)
 }
@@ -235,7 +236,7 @@ func selectPython(props map[string]string, env []string) {
 	if model.PythonOf(props) == nil {
 		return
 	}
-	driver := cmp.Or(props[sparkconf.Python], getenv(env, "PYSPARK_DRIVER_PYTHON"), getenv(env, "PYSPARK_PYTHON"))
+	driver := cmp.Or(props[sparkconf.Python], config.Getenv(env, "PYSPARK_DRIVER_PYTHON"), config.Getenv(env, "PYSPARK_PYTHON"))
 	if driver != "" && props[sparkconf.DriverPython] == "" {
 		props[sparkconf.DriverPython], props[added] = driver, driver
 	}

@@ -100,7 +100,7 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
 				command := &spec.Command
 				inCurrentDir := f.chdir == "" && command.Dir != ""
-				if inCurrentDir && dirIsOptional(ctx, s, c) {
+				if inCurrentDir && dirIsOptional(ctx, c) {
 					command.Env = append(command.Env, trydir.Entry(command.Dir))
 					command.Dir = ""
 				}

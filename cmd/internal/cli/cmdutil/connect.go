@@ -55,7 +55,7 @@ func BindConnection(cmd *cobra.Command, file *string) {
 
 // NamesMasters reports whether a flag, a variable, the configuration file or a login selects the masters.
 func (f *ClusterFlags) NamesMasters(cmd *cobra.Command, s Streams) bool {
-	conf, _, err := config.LoadClient(f.file, s.Env, cmd.Flags())
+	conf, _, err := config.LoadCLI(f.file, s.Env, cmd.Flags())
 	if err != nil || conf.Login || !slices.Equal(conf.Masters, config.DefaultClient().Masters) {
 		return true // Connect reports the error
 	}
@@ -86,7 +86,7 @@ func OpenSession(cmd *cobra.Command, s Streams, file string) (*Session, error) {
 }
 
 func openSession(cmd *cobra.Command, s Streams, file string, fallbackMasters []string) (*Session, error) {
-	conf, warnings, err := config.LoadClient(file, s.Env, cmd.Flags())
+	conf, warnings, err := config.LoadCLI(file, s.Env, cmd.Flags())
 	if err != nil {
 		return nil, err
 	}

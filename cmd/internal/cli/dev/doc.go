@@ -1,2 +1,2 @@
-// Package dev implements the commands that need no existing cluster: demo and simulate.
+// Package dev implements the commands that need no existing cluster: dev, demo and simulate.
 package dev

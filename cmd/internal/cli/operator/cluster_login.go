@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -52,29 +53,49 @@ func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clu
 	if err != nil {
 		return err
 	}
-	stored, _ := config.ReadLogin(dir) // a login that cannot be read is replaced
-	file.Token, _ = config.ReadToken(stored.TokenFile)
-	err = cluster.WithAdminCertificate(func(tlsDir string) error {
-		tls := config.TLS{Dir: tlsDir}
-		caFile, _, _ := tls.Paths()
-		conf, err := f.cluster(config.ClientConfig{Masters: file.Masters, TLS: config.TLS{CAFile: caFile}})
-		if err != nil {
-			return err
-		}
-		conf.TLS = tls
-		c, err := cmdutil.NewSession(s, conf, "") //nolint:contextcheck // the session lasts until Close
-		if err != nil {
-			return err
-		}
-		defer func() { _ = c.Close() }()
-		ctx, cancel := context.WithTimeout(ctx, f.timeout)
-		defer cancel()
-		return ensureOperatorToken(ctx, c, &file)
-	})
+	err = cluster.WithAdminCertificate(func(tlsDir string) error { return f.addToken(ctx, s, dir, tlsDir, &file) })
 	if err != nil {
 		return fmt.Errorf("cluster login: %w", err)
 	}
 	return f.logInWith(ctx, s, dir, file)
+}
+
+// LogInToDev stores the login of `hearth dev`, and prints how to use it. file needs no CA and no token, because both
+// come from operatorTLS, a certificate directory that has the operator's role.
+func LogInToDev(ctx context.Context, s cmdutil.Streams, operatorTLS string, file loginfile.File) error {
+	f, dir := loginFlags{timeout: cmdutil.DefaultTimeout}, config.FindDevLogin(s.Env).Dir
+	caFile, _, _ := config.TLS{Dir: operatorTLS}.Paths()
+	ca, err := os.ReadFile(caFile)
+	if err != nil {
+		return err
+	}
+	file.CA = string(ca)
+	if err := f.addToken(ctx, s, dir, operatorTLS, &file); err != nil {
+		return fmt.Errorf("log in: %w", err)
+	}
+	return f.logInWith(ctx, s, dir, file)
+}
+
+// addToken gives file an operator's token: that of the login in dir, or else one that the certificate in tlsDir
+// creates.
+func (f *loginFlags) addToken(ctx context.Context, s cmdutil.Streams, dir, tlsDir string, file *loginfile.File) error {
+	stored, _ := config.ReadLogin(dir) // a login that cannot be read is replaced
+	file.Token, _ = config.ReadToken(stored.TokenFile)
+	tls := config.TLS{Dir: tlsDir}
+	caFile, _, _ := tls.Paths()
+	conf, err := f.cluster(config.ClientConfig{Masters: file.Masters, TLS: config.TLS{CAFile: caFile}})
+	if err != nil {
+		return err
+	}
+	conf.TLS = tls
+	c, err := cmdutil.NewSession(s, conf, "") //nolint:contextcheck // the session lasts until Close
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	return ensureOperatorToken(ctx, c, file)
 }
 
 // ensureOperatorToken gives a login a new token, unless it has a valid one of any operator. It revokes the token

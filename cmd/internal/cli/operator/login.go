@@ -105,6 +105,9 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 	if err != nil {
 		return err
 	}
+	if dev := config.FindDevLogin(s.Env); f.show && len(f.masters) == 0 && dev.Running() {
+		dir = dev.Dir
+	}
 	if len(args) == 0 {
 		l, err := f.fromFlags(s, dir)
 		if err != nil {
@@ -217,7 +220,11 @@ func (f *loginFlags) logIn(ctx context.Context, s cmdutil.Streams, dir string, l
 			return fmt.Errorf("store the login in %s: %w", dir, err)
 		}
 	}
-	if now, _, _ := config.LoadClient("", s.Env, nil); !now.Login || !strings.HasPrefix(now.TokenFile, dir) {
+	now, _, _ := config.LoadCLI("", s.Env, nil)
+	switch {
+	case now.Login && now.LoginDir() != dir && now.LoginDir() == config.FindDevLogin(s.Env).Dir:
+		_, _ = fmt.Fprintln(s.Err, "hearth: warning: commands use hearth dev instead of this login until you stop it")
+	case !now.Login || !strings.HasPrefix(now.TokenFile, dir):
 		_, _ = fmt.Fprintf(s.Err, "hearth: warning: the environment overrides this login; unset %s, %s and %s\n",
 			config.EnvMasters, config.EnvTLSDir, config.EnvTokenFile)
 	}
@@ -325,6 +332,10 @@ func NewLogout(s cmdutil.Streams) *cobra.Command {
 operator revokes it.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
+			if config.FindDevLogin(s.Env).Running() {
+				return cmdutil.Usagef("logout: commands use hearth dev, which needs no logout; " +
+					"to remove your login to another cluster, stop hearth dev first")
+			}
 			if err := os.RemoveAll(config.LoginDir(s.Env)); err != nil {
 				return fmt.Errorf("remove the login: %w", err)
 			}

@@ -65,8 +65,11 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster 
 				fmt.Fprintf(&text, "The notebook below uses one master, because %s does not work from here: %v\n",
 					p.Connect, err)
 			}
-			fmt.Fprintf(&text, "%s\n\n"+notebook,
-				clientAdvice(cluster), abbreviateHome(dir, s.Env), "sc://"+addr+"/;use_ssl=true")
+			advice := clientAdvice(cluster)
+			if dir == config.FindDevLogin(s.Env).Dir { // pyspark-client would overwrite the worker's own PySpark
+				advice = "For a notebook, paste:"
+			}
+			fmt.Fprintf(&text, "%s\n\n"+notebook, advice, abbreviateHome(dir, s.Env), "sc://"+addr+"/;use_ssl=true")
 			text.WriteString(pythonAdvice)
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
-	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -257,7 +256,7 @@ func (f *issueFlags) describeCluster(
 	}
 	var own loginfile.Profile
 	if c.Config.Login {
-		own = loginfile.ReadProfile(config.LoginDir(s.Env))
+		own = loginfile.ReadProfile(c.Config.LoginDir())
 	}
 	// The operator may use a public name, or know only some of the masters.
 	masters := slices.DeleteFunc(slices.Clone(c.Config.Masters), loopback.Addr)

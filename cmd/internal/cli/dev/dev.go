@@ -1,0 +1,155 @@
+package dev
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/gofrs/flock"
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/demo"
+	"github.com/hearthd/hearth/cmd/internal/loginfile"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// defaultPort is far from the ports of Spark and of an installed Hearth, which may run on the same machine.
+	defaultPort = 7400
+	// minDefaultCores leaves room for a notebook and a job, which need a driver and an executor each.
+	minDefaultCores = 4
+	// lockTimeout outlasts another command's call of config.DevLogin.Running.
+	lockTimeout = time.Second
+)
+
+// NewDev returns the `hearth dev` command.
+func NewDev(s cmdutil.Streams) *cobra.Command {
+	conf := demo.Config{Workers: 1, Out: s.Out}
+	var reset bool
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a complete cluster on this machine, for yourself",
+		Long: `Run a master and a worker on this machine until you press Ctrl-C. The cluster has
+fair shares, Spark Connect, secrets, schedules and history, and keeps its data for
+the next start. It needs no root, and other users of the machine cannot use it.
+
+It takes Spark from SPARK_HOME, or else from the current Python environment.
+
+While it runs, your other hearth commands use it. A stored login to another cluster
+applies again afterwards, or whenever you name that cluster with --masters.`,
+		Example: "  hearth dev\n  hearth dev --master-count 3 --dir ~/failover-trial",
+		Args:    cobra.NoArgs,
+		PreRunE: locateSelf(&conf),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			conf.Dir = cmp.Or(conf.Dir, defaultDir(s))
+			if !cmd.Flags().Changed("master-count") && !reset {
+				conf.Masters = max(1, demo.MasterCount(conf.Dir))
+			}
+			conf.WorkerCores = cmp.Or(conf.WorkerCores, max(minDefaultCores, runtime.NumCPU()))
+			return runDev(cmd.Context(), s, conf, reset)
+		},
+	}
+	fs := cmd.Flags()
+	fs.StringVar(&conf.Dir, "dir", "", "directory for data and logs (default: ~/.local/state/hearth-dev)")
+	fs.IntVar(&conf.Masters, "master-count", 1, "number of masters of a new cluster; use 3 to try a failover")
+	fs.IntVar(&conf.FirstPort, "port", defaultPort, "port of the web UI, which the other ports follow; 0 means any")
+	fs.IntVar(&conf.WorkerCores, "worker-cores", 0, "cores to offer (default: all, but at least 4)")
+	fs.StringVar(&conf.WorkerMemory, "worker-memory", "", "memory to offer, such as 8g (default: all but 1 GiB)")
+	fs.BoolVar(&reset, "reset", false, "first delete the cluster's secrets, schedules, history and logs")
+	return cmd
+}
+
+// defaultDir returns "" if the environment names no home directory.
+func defaultDir(s cmdutil.Streams) string {
+	if state := config.Getenv(s.Env, "XDG_STATE_HOME"); filepath.IsAbs(state) {
+		return filepath.Join(state, "hearth-dev")
+	}
+	if home := config.Getenv(s.Env, "HOME"); filepath.IsAbs(home) {
+		return filepath.Join(home, ".local", "state", "hearth-dev")
+	}
+	return ""
+}
+
+func runDev(ctx context.Context, s cmdutil.Streams, conf demo.Config, reset bool) error {
+	login := config.FindDevLogin(s.Env)
+	if login.Dir == "" || conf.Dir == "" {
+		return cmdutil.Usagef("dev: no directory for the cluster and its login: set HOME")
+	}
+	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal stops the cluster, except under nohup
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	lock, err := lockLogin(ctx, login)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }()
+	advice, err := conf.FindSpark(ctx, s.Env)
+	if err != nil {
+		return demoError(ctx, err)
+	}
+	return demoError(ctx, demo.RunDev(ctx, conf, reset, func(c *demo.Cluster, operatorTLS string) error {
+		if err := operator.LogInToDev(ctx, s, operatorTLS, loginOf(c)); err != nil {
+			return err
+		}
+		printReady(s, c, advice)
+		return nil
+	}))
+}
+
+// lockLogin makes other commands use the login of this cluster, until the lock is closed.
+func lockLogin(ctx context.Context, login config.DevLogin) (*flock.Flock, error) {
+	if err := os.MkdirAll(filepath.Dir(login.LockFile), 0o700); err != nil {
+		return nil, fmt.Errorf("dev: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	// NFS grants exclusive locks only on files that are open for writing.
+	lock := flock.New(login.LockFile, flock.SetFlag(os.O_RDWR|os.O_CREATE))
+	_, err := lock.TryLockContext(ctx, lockTimeout/20)
+	if err != nil && ctx.Err() != nil {
+		return nil, cmdutil.Usagef("hearth dev is already running; `hearth login --show` prints its addresses")
+	}
+	return lock, err
+}
+
+// loginOf returns a login without its CA and token.
+func loginOf(c *demo.Cluster) loginfile.File {
+	// The addresses are those of a standby, if there is one, so that they still work when the user kills the leader.
+	standby := c.Masters[max(0, slices.IndexFunc(c.Masters, func(m demo.Master) bool { return !m.Leader }))]
+	login := loginfile.File{
+		User: client.UserName(), Role: model.RoleOperator,
+		Connect: standby.SparkConnect, Web: "https://" + standby.HTTP,
+	}
+	if model.ValidTokenName(login.User) != nil {
+		login.User = "dev"
+	}
+	for _, m := range c.Masters {
+		login.Masters = append(login.Masters, m.GRPC)
+	}
+	return login
+}
+
+func printReady(s cmdutil.Streams, c *demo.Cluster, advice []string) {
+	for _, m := range c.Masters {
+		if m.Leader && len(c.Masters) > 1 {
+			advice = append(advice, fmt.Sprintf("To try a failover, kill the leader: kill -9 %d", m.PID))
+		}
+	}
+	for _, line := range advice {
+		_, _ = fmt.Fprintf(s.Out, "\n%s\n", line)
+	}
+	_, _ = fmt.Fprintln(s.Out, "\nThe cluster is ready. Use it from another terminal, and press Ctrl-C to stop it.")
+}

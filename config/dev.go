@@ -1,0 +1,35 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/gofrs/flock"
+)
+
+// DevLogin locates the login to the cluster of `hearth dev`. That login lies beside the stored one, and commands
+// prefer it only while a process holds the lock. So a crash of `hearth dev` leaves nothing to clean up.
+type DevLogin struct {
+	// Dir is like LoginDir. Both paths are empty if that is.
+	Dir, LockFile string
+}
+
+// FindDevLogin returns the paths for a user's environment.
+func FindDevLogin(env []string) DevLogin {
+	stored := LoginDir(env)
+	if stored == "" {
+		return DevLogin{}
+	}
+	parent := filepath.Dir(stored)
+	host, _ := os.Hostname() // hosts may share a home directory, but not a loopback address
+	name := "dev-" + host
+	return DevLogin{Dir: filepath.Join(parent, name), LockFile: filepath.Join(parent, name+".lock")}
+}
+
+// Running reports whether `hearth dev` holds the lock. It holds a shared lock for a moment itself.
+func (d DevLogin) Running() bool {
+	lock := flock.New(d.LockFile, flock.SetFlag(os.O_RDONLY))
+	defer func() { _ = lock.Close() }()
+	free, err := lock.TryRLock()
+	return err == nil && !free
+}
