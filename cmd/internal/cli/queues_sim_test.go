@@ -113,7 +113,7 @@ func TestSimListings_SayWhenEmptyAndHaveCSV(t *testing.T) {
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
 		for line, hint := range map[string]string{
 			"worker list": "hearth worker", "user list": "hearth user add", "group list": "hearth group add", "secret list": "hearth secret set",
-			"webhook list": "hearth webhook set", "operator token list": "token create", "operator audit --user nobody": "no events match",
+			"webhook list": "hearth webhook set", "operator token list": "token create", "operator audit --user nobody": "without --user",
 		} {
 			s.expect(line, cmdutil.ExitOK, `\Ahearth: no [a-z ]+; .*`+hint+`.*\n\z`)
 			if out := s.run(strings.Fields(line)...); out != "" {

@@ -94,8 +94,9 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 	}
 	if !f.follow {
 		v := AuditView{Version: api.ViewVersion, Lines: auditViews(resp.Lines)}
+		const hint = "no events match; without --user, --job and --since, it lists all"
 		table := func(w io.Writer) error { return auditTable(w, v.Lines, false) }
-		return f.out.Print(s.Out, v, orEmpty(s, len(v.Lines), "no events match", table))
+		return f.out.Print(s.Out, v, orEmpty(s, len(v.Lines), hint, table))
 	}
 	return f.followFrom(cmd, s, c, req, resp)
 }
