@@ -42,10 +42,10 @@ func TestExecute_OneErrorPerLine(t *testing.T) {
 
 func TestExecute_HelpRejectsUnknownSubcommand(t *testing.T) {
 	for line, unknown := range map[string]bool{
-		"dev --help": true, "operator dev -h": true, "--help": false, "--help run": false, "help operator": false, "logs dev --help": false,
+		"bogus --help": true, "operator bogus -h": true, "--help": false, "--help run": false, "help operator": false, "logs bogus --help": false,
 	} {
 		code, stdout, stderr := runLine(t, strings.Fields(line)...)
-		if (code == cmdutil.ExitUsage) != unknown || (stdout == "") != unknown || strings.Contains(stderr, `unknown command "dev"`) != unknown {
+		if (code == cmdutil.ExitUsage) != unknown || (stdout == "") != unknown || strings.Contains(stderr, `unknown command "bogus"`) != unknown {
 			t.Errorf("%s: exit code %d, %d bytes of help, stderr %q", line, code, len(stdout), stderr)
 		}
 	}

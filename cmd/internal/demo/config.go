@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 
 	"github.com/hearthd/hearth/model"
@@ -73,6 +74,9 @@ func (c Config) validate() error {
 	}
 	if c.Workers < 1 || c.Workers > maxWorkers {
 		bad("--worker-count %d: must be from 1 to %d", c.Workers, maxWorkers)
+	}
+	if highest := math.MaxUint16 - c.Masters*portsPerMaster; c.FirstPort < 0 || c.FirstPort > highest {
+		bad("--port %d: must be from 0 to %d", c.FirstPort, highest)
 	}
 	if c.WorkerCores < 1 {
 		bad("--worker-cores %d: must be at least 1", c.WorkerCores)

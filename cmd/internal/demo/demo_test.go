@@ -69,6 +69,7 @@ func TestConfig_Validate(t *testing.T) {
 		{"too few masters", func(c *Config) { c.Masters = 0 }, "--master-count 0"},
 		{"too many masters", func(c *Config) { c.Masters = 10 }, "--master-count 10"},
 		{"too few workers", func(c *Config) { c.Workers = 0 }, "--worker-count 0"},
+		{"no room for the ports", func(c *Config) { c.FirstPort = 65535 }, "--port 65535"},
 		{"no cores", func(c *Config) { c.WorkerCores = 0 }, "--worker-cores 0"},
 		{"invalid memory", func(c *Config) { c.WorkerMemory = "much" }, "--worker-memory"},
 	} {

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/portprobe"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -53,14 +54,15 @@ func (c Config) port(master, index int) int {
 
 // checkPorts fails early for a port that is in use, because a master would name a key that the user cannot set.
 func (c Config) checkPorts(ctx context.Context) error {
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		return (&net.Dialer{Timeout: queryTimeout}).DialContext(ctx, "tcp", addr)
+	}
 	for master := range c.Masters {
 		for i := range masterPortKeys() {
 			addr := "127.0.0.1:" + strconv.Itoa(c.port(master, i))
-			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
-			if err != nil {
-				return usagef("%w: choose other ports with --port", err)
+			if portprobe.Probe(ctx, dial, addr) == portprobe.Open {
+				return usagef("%s is in use: choose other ports with --port", addr)
 			}
-			_ = listener.Close()
 		}
 	}
 	return nil

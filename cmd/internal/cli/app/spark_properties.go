@@ -236,7 +236,8 @@ func selectPython(props map[string]string, env []string) {
 	if model.PythonOf(props) == nil {
 		return
 	}
-	driver := cmp.Or(props[sparkconf.Python], config.Getenv(env, "PYSPARK_DRIVER_PYTHON"), config.Getenv(env, "PYSPARK_PYTHON"))
+	driver := cmp.Or(props[sparkconf.Python],
+		config.Getenv(env, "PYSPARK_DRIVER_PYTHON"), config.Getenv(env, "PYSPARK_PYTHON"))
 	if driver != "" && props[sparkconf.DriverPython] == "" {
 		props[sparkconf.DriverPython], props[added] = driver, driver
 	}

@@ -31,21 +31,11 @@ func TestDemo_ExitCodes(t *testing.T) {
 	}
 }
 
-func TestDemo_SparkHint(t *testing.T) {
-	c := &demo.Cluster{Masters: []demo.Master{{Spark: "a:1", SparkConnect: "a:3"}, {Spark: "b:2", SparkConnect: "b:4"}}}
-	const connect = "\nSpark Connect, with Spark 4, is at each of:\n\n  sc://a:3\n  sc://b:4\n"
-	for _, tc := range []struct {
-		conf demo.Config
-		want string
-	}{
-		{demo.Config{}, ""},
-		{demo.Config{SparkHomes: []string{"/opt/spark"}}, "  /opt/spark/bin/spark-submit --master spark://a:1,b:2 APP\n" + connect},
-		{demo.Config{SparkHomes: []string{"/opt/spark"}, Secure: true}, "  hearth spark properties --out spark.conf\n" +
-			"  /opt/spark/bin/spark-submit --properties-file spark.conf APP\n" + connect + "\nPython then needs:\n\n" +
-			"  export GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=$HEARTH_TLS_DIR/ca.pem\n  export SPARK_CONNECT_AUTHENTICATE_TOKEN=$(cat $HEARTH_TOKEN_FILE)\n"},
-	} {
-		if got := (&demoFlags{conf: tc.conf}).sparkHint(c); got != tc.want {
-			t.Errorf("%+v: got %q, want %q", tc.conf, got, tc.want)
+func TestLoginOf_NamesAStandbyIfThereIsOne(t *testing.T) {
+	leader, standby := demo.Master{Leader: true, SparkConnect: "a:1"}, demo.Master{SparkConnect: "b:1"}
+	for want, masters := range map[string][]demo.Master{"a:1": {leader}, "b:1": {leader, standby}} {
+		if got := loginOf(&demo.Cluster{Masters: masters}).Connect; got != want {
+			t.Errorf("%d masters: got %s, want %s", len(masters), got, want)
 		}
 	}
 }
