@@ -13,7 +13,7 @@ import (
 )
 
 // Follows docs/dev.md. The job runs while the notebook's server is still there.
-func TestSparkDev_RunsThePrintedCellAndAJob(t *testing.T) {
+func TestSparkConnect_DevRunsThePrintedCellAndAJob(t *testing.T) {
 	const job = `import os
 from pyspark.sql import SparkSession
 sc = SparkSession.builder.getOrCreate().sparkContext
