@@ -3,6 +3,7 @@
 package launcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -117,7 +120,15 @@ func (l *Launcher) createCache(ctx context.Context, b cacheBuilder, path string)
 	defer cancel()
 	var made string
 	err := l.Accounts.WithPasswd(user, func() (err error) {
-		made, err = b.create(ctx, build, user.Configure)
+		// The supervisor does not know these processes, so the kernel must kill them if the worker crashes. It does
+		// so when the thread that has started them exits.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		made, err = b.create(ctx, build, func(cmd *exec.Cmd) {
+			user.Configure(cmd)
+			cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{})
+			cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+		})
 		return err
 	})
 	if err != nil {

@@ -5,10 +5,12 @@ package spark
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -23,19 +25,44 @@ print("length", sc.parallelize([0], 1).map(lambda _: len(os.environ["DB_PASSWORD
 		u := e2e.NewDevUser(t, "PYTHONPATH="+filepath.Dir(s.Home))
 		dev := u.Start(t)
 		cell := dev.AwaitLog(t, `(?s)import os, pathlib.*show\(\)`)[0]
-		notebook := e2e.StartLogged(t, "notebook", []string{"HOME=" + u.Home}, e2e.ConnectPython(t), "-c", cell)
+		for name, text := range map[string]string{"cell.py": cell, "etl.py": job} {
+			if err := os.WriteFile(filepath.Join(u.Home, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		notebook := e2e.StartLogged(t, "notebook", []string{"HOME=" + u.Home}, e2e.ConnectPython(t), u.Home+"/cell.py")
 		if out := notebook.Succeed(t); !strings.Contains(out, "|  4|") {
 			t.Errorf("the cell has printed %q, want five rows", out)
 		}
 
-		if err := os.WriteFile(filepath.Join(u.Home, "etl.py"), []byte(job), 0o600); err != nil {
-			t.Fatal(err)
-		}
 		u.Run(t, "swordfish", "secret", "set", "shop-db").WantCode(t, 0)
 		submit := e2e.StartLogged(t, "job", u.Env, e2e.Binary, "spark", "submit", "--follow", "--secret", "DB_PASSWORD=shop-db", u.Home+"/etl.py")
 		if out := submit.Succeed(t); !strings.Contains(out, "length 9") {
 			t.Errorf("the job has printed %q, want the secret's length", out)
 		}
+		u.Stop(t, dev, syscall.SIGINT)
+	})
+}
+
+func TestSparkFailures_KilledWorkerLeavesNoCacheBuilder(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		u := e2e.NewDevUser(t, "SPARK_HOME="+s.Home)
+		dev := u.Start(t)
+		pid := 0
+		e2e.Eventually(t, e2e.SparkWithin, "the worker builds its class cache", func() string {
+			for _, p := range u.Processes() {
+				if slices.Contains(proc.Cmdline(p.PID), "-XX:DumpLoadedClassList=classes.txt") {
+					pid = p.PID
+					return ""
+				}
+			}
+			return "no such JVM"
+		})
+		builder := e2e.OpenProc(t, pid)
+		builder.Signal(t, syscall.SIGSTOP) // so that it cannot end by itself
+		_, worker := e2e.ProcStat(pid)
+		e2e.OpenProc(t, worker).Kill9(t)
+		builder.AwaitEnd(t, e2e.SettleWithin)
 		u.Stop(t, dev, syscall.SIGINT)
 	})
 }
