@@ -1,6 +1,7 @@
 package model
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -29,9 +30,10 @@ const (
 
 // Python describes the virtual environment that workers build for a job (ADR 0033). It is immutable.
 type Python struct {
-	// Requirements is the text of a requirements file or a pylock.toml.
+	// Requirements is the text of a requirements file, which may start with lines for a Wheel, or of a pylock.toml.
 	Requirements string
-	// Version is a version such as 3.12. If it is empty, the first worker's default applies to all.
+	// Version is a version such as 3.12, or a range such as >=3.11,<4. If it is empty, or a range that includes the
+	// first worker's default, that default applies to all.
 	Version string
 	// Connect adds the packages that the Python functions of Spark Connect need.
 	Connect bool
@@ -52,6 +54,7 @@ func PythonOf(props map[string]string) *Python {
 
 var (
 	pythonVersion = regexp.MustCompile(`^(3\.\d{1,3}(\.\d{1,3})?)?$`)
+	pythonRange   = regexp.MustCompile(`^(([<>]=?|[=~!]=)\d[\w.*]{0,15}(,|$)){1,16}$`)
 	pylockVersion = regexp.MustCompile(`(?m)^lock-version\s*=\s*["']`)
 	// pylockLocation captures each file or directory in a pylock.toml.
 	pylockLocation   = regexp.MustCompile(`\bpath\s*=\s*["']([^"']*)`)
@@ -66,6 +69,9 @@ var (
 	pythonLock        = regexp.MustCompile(
 		`^# python 3\.\d+\n(\w[\w.-]*==\d[\w.!+]*\n|# commit \d+ [0-9a-f]{40,64}\n)*$`)
 )
+
+// HasVersionRange reports whether Version is a range.
+func (p *Python) HasVersionRange() bool { return pythonRange.MatchString(p.Version) }
 
 // IsPylock reports whether the requirements have the format of PEP 751.
 func (p *Python) IsPylock() bool { return pylockVersion.MatchString(p.Requirements) }
@@ -125,7 +131,7 @@ func (p *Python) Validate() error {
 	switch {
 	case p == nil:
 		return nil
-	case !pythonVersion.MatchString(p.Version):
+	case !pythonVersion.MatchString(p.Version) && !p.HasVersionRange():
 		return fmt.Errorf("%w: python %.64q: must be a version such as 3.12", ErrInvalid, p.Version)
 	case len(p.Requirements) > MaxRequirementsBytes:
 		return fmt.Errorf("%w: requirements: %d bytes, the limit is %d; "+
@@ -137,10 +143,14 @@ func (p *Python) Validate() error {
 	if err := CheckRequirementURLs(p.Requirements); err != nil { // first, because other errors quote the line
 		return err
 	}
+	if err := errors.Join(validateInputs(nil, p.Artifacts())...); err != nil {
+		return err
+	}
 	if p.IsPylock() {
 		return checkPylock(p.Requirements)
 	}
-	for _, line := range RequirementLines(p.Requirements) {
+	_, rest := p.CutWheels()
+	for _, line := range RequirementLines(rest) {
 		if err := checkRequirement(line); err != nil {
 			return err
 		}

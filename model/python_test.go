@@ -8,11 +8,12 @@ import (
 
 func TestPython_Validate(t *testing.T) {
 	const pylock = "lock-version = '1.0'\n"
+	wheel := Wheel{File: "a-1-py3-none-any.whl", SHA256: strings.Repeat("0", 64)}.String()
 	for want, texts := range map[string][]string{
 		"<nil>": {
 			"pandas[aws]>=2; os_name == 'posix' # -r x", "a==1 \\\n  --hash=sha256:00", "zope.interface", "-f /srv/wheels", "/srv/a.whl",
 			"a @ git+ssh://git@host/a@v1", "git+https://host/a@v1", "https://host/a.whl", "-c https://host/c.txt", "--require-hashes",
-			"a @ file:///home/ann/work", "--pre --no-index", "git+https://host:8443/a@v1", "git+https://[::1]/a@v1",
+			"a @ file:///home/ann/work", "--pre --no-index", wheel + "\nb", "git+https://host:8443/a@v1", "git+https://[::1]/a@v1",
 			"--extra-index-url https://ann:${TOKEN}@host/", "-i https://${TOKEN}@host/", pylock + `wheels = [{ path = "/srv/a.whl" }]`,
 		},
 		"relative path": {
@@ -28,6 +29,8 @@ func TestPython_Validate(t *testing.T) {
 			"a @ file:///home/conda/feedstock_root/build_artifacts/a_1/work", "a @ file:///C:/b/abs_0c/croot/a_1/work",
 		},
 		"do not include":                    {"-r https://host/r.txt", "--requirem=/srv/r.txt"},
+		"--uploaded-wheel is not an option": {"a\n" + wheel, strings.Replace(wheel, "a-1", "../a-1", 1), wheel + " --pre"},
+		"duplicate file name":               {wheel + "\n" + wheel},
 		"only Git":                          {"-e hg+https://host/a#egg=a", "a @ svn+ssh://host/a"},
 		"--config-settings":                 {"a --global-option=x"},
 		`"--user": --user is not an option`: {"--user"},

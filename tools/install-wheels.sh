@@ -12,7 +12,7 @@ flock 9
 if ! cmp -s tools/wheels.txt "$dir/installed.txt"; then
 	rm -rf "$dir"
 	# One at a time, because the list has two versions of a package.
-	xargs -n 1 "$env/bin/python" -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --dest "$dir" \
+	xargs -n 1 -P 3 "$env/bin/python" -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --dest "$dir" \
 		<tools/wheels.txt >&2
 	cp tools/wheels.txt "$dir/installed.txt"
 fi

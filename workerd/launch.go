@@ -261,7 +261,7 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 	l.background.Go(func() { l.watchKill(ctx, l.ref, func() { kill(reconcile.ErrKilledDuringFetch) }) })
 	for _, x := range l.request.Spec.Artifacts {
 		current.Store(&x)
-		cached, unpin, err := l.download(ctx, x)
+		cached, unpin, err := l.Download(ctx, x)
 		if err != nil {
 			return err
 		}
@@ -288,8 +288,8 @@ func (l *launching) endFetch(ctx context.Context) error {
 	return nil
 }
 
-// download returns the path of x in the cache, where it stays until unpin is called.
-func (l *launching) download(ctx context.Context, x model.Artifact) (path string, unpin func(), err error) {
+// Download returns the path of x in the cache, where it stays until unpin is called.
+func (l *launching) Download(ctx context.Context, x model.Artifact) (path string, unpin func(), err error) {
 	// Before a download, report LAUNCHING: the leader then waits longer than for a launch that it has not heard of.
 	onMiss := func() { _ = l.do(ctx, func() { l.table.Fetching(l.ref) }) }
 	owner := fetch.Owner{

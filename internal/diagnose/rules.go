@@ -110,9 +110,9 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 	},
 	{
 		pattern:  regexp.MustCompile(`(ModuleNotFound|Import)Error: No module named.*|\S+ >= \S+ must be installed`),
-		cause:    "a Python module is missing",
-		executor: "add it with --requirements or --py-files",
-		program:  "add it with --requirements",
+		cause:    MissingModule,
+		executor: "add it with --requirements FILE, or send your project with --requirements DIR",
+		program:  "add it with --requirements FILE, or send your project with --requirements DIR",
 	},
 	{
 		pattern:  regexp.MustCompile(`Python in worker has different version.*? in driver:? [\d.]+`),
@@ -254,3 +254,6 @@ const (
 	// signalBase plus a signal's number is the exit code with which shells and Java report the signal.
 	signalBase = 128
 )
+
+// MissingModule is the cause of a failed import in Python.
+const MissingModule = "a Python module is missing"

@@ -97,7 +97,7 @@ func (s *ClusterService) prepareSpec(
 	if err := spec.Validate(); err != nil {
 		return "", err
 	}
-	return sizing, checkUploads(ctx, s.Uploads, spec.Artifacts)
+	return sizing, checkUploads(ctx, s.Uploads, spec.AllArtifacts())
 }
 
 // FinishApp terminates an application at its driver's request.

@@ -32,7 +32,7 @@ func (r Resubmitter) Prepare(ctx context.Context, key model.JobKey, s *model.Job
 	if err := s.ValidateRepeatable(); err != nil {
 		return "", err
 	}
-	return sizing, r.CheckFiles(ctx, key, s.Artifacts)
+	return sizing, r.CheckFiles(ctx, key, s.AllArtifacts())
 }
 
 // adapt is the part of Prepare that changes the submission.

@@ -107,7 +107,10 @@ func (s *Service) Download(
 	var keys []model.Upload
 	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) && calledBy(ctx, v, e.Worker) {
 		j, _ := v.Job(ref.Job) // View.Executor has found it
-		keys = keysOf(j.JobKey().QualifiedOwner(), j.Spec.Artifacts)
+		keys = keysOf(j.JobKey().QualifiedOwner(), j.Spec.AllArtifacts())
+		if d, ok := v.Job(j.Spec.Driver); ok { // Spark's executors have the environment of their driver
+			keys = append(keys, keysOf(d.JobKey().QualifiedOwner(), d.Spec.Python.Artifacts())...)
+		}
 	}
 	for _, key := range keys {
 		if key.SHA256 == sha256 {
@@ -137,8 +140,7 @@ func keysOf(owner string, artifacts []model.Artifact) (keys []model.Upload) {
 	return keys
 }
 
-// Check blocks until a majority of masters has owner's copy of each uploaded artifact. Workers share
-// their cached uploads between users, so every submission must pass this check.
+// Check blocks until a majority of masters has owner's copy of each uploaded artifact.
 func (s *Service) Check(ctx context.Context, owner string, artifacts []model.Artifact) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxChecks)
@@ -363,7 +365,7 @@ func (s *Service) sweep(ctx context.Context) {
 	}
 }
 
-// referenced lists the files of the schedules and of the active jobs.
+// referenced lists the files of the active jobs, the schedules and the saved properties of Connect servers.
 func (s *Service) referenced() []model.Upload {
 	v, set := s.View(), map[model.Upload]bool{}
 	add := func(keys []model.Upload) {
@@ -372,10 +374,13 @@ func (s *Service) referenced() []model.Upload {
 		}
 	}
 	for j := range v.ActiveJobs {
-		add(keysOf(j.JobKey().QualifiedOwner(), j.Spec.Artifacts))
+		add(keysOf(j.JobKey().QualifiedOwner(), j.Spec.AllArtifacts()))
 	}
 	for j := range v.Schedules {
 		add(keysOf(j.Key.QualifiedOwner(), v.Outline(j).Artifacts))
+	}
+	for server := range v.UserServers {
+		add(keysOf(server.Owner(), model.PythonOf(server.Properties).Artifacts()))
 	}
 	return slices.Collect(maps.Keys(set))
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/leaktest"
@@ -32,6 +34,20 @@ func TestDownload_NeedsCertificateOfTheProcessWorker(t *testing.T) {
 			f.Close()
 		}
 		want(t, "certificate of "+string(caller), err, wantErr)
+	}
+}
+
+// The user's next request starts a server with the saved properties, which may be weeks later.
+func TestReferenced_IncludesTheWheelOfAStoppedConnectServer(t *testing.T) {
+	state, key := teststate.New(t), keyOf(teststate.Owner, "data")
+	wheel := model.Wheel{File: "a-1-py3-none-any.whl", SHA256: key.SHA256}
+	saved := &model.UserServer{Properties: map[string]string{model.SparkRequirementsProperty: wheel.String()}}
+	started := state.Commit(&replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
+		Spec: codec.SpecToProto(teststate.DriverSpec()), Properties: codec.UserServerToProto(saved).GetProperties(),
+	}}})
+	state.Fail(state.Place(started.Job))
+	if got := NewService(Deps{View: state.View}).referenced(); len(got) != 1 || got[0] != key {
+		t.Errorf("got %v, want %v", got, key)
 	}
 }
 

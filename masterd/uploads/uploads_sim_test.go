@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
@@ -294,6 +295,30 @@ func TestSimUpload_ExpiresOnceUnreferenced(t *testing.T) {
 		r.awaitCopies(1, 0)
 		r.awaitCopies(0, 30*time.Second)
 	})
+}
+
+func TestSimUpload_WheelStaysWhileItsWorkCanStart(t *testing.T) {
+	tune := func(_ string, cfg *masterd.Config) { cfg.Uploads.Retention = 20 * time.Second }
+	for _, scheduled := range []bool{false, true} {
+		simulate(t, 1, tune, func(r rig) {
+			spec := testcluster.Sleepers("project", 1)
+			spec.Python = model.NewPython(model.Wheel{File: "a-1-py3-none-any.whl", SHA256: r.file.SHA256}.String(), "")
+			spec.Kind, spec.Completions = model.KindBatch, 1
+			start := func() (err error) {
+				if scheduled {
+					_, err = r.Client().SetSchedule(r.t.Context(), api.SetScheduleRequest{Submission: spec, Cron: "@yearly"})
+				} else {
+					_, err = r.TrySubmit(r.Client(), spec, time.Minute)
+				}
+				return err
+			}
+			r.want("without the wheel", start(), model.ErrNotFound)
+			r.sendTo(r.Master(0), "")
+			r.want("with the wheel", start(), nil)
+			time.Sleep(time.Minute)
+			r.awaitCopies(1, 0)
+		})
+	}
 }
 
 func TestSimUpload_StalledClientLosesItsAllocation(t *testing.T) {

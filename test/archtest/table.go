@@ -164,6 +164,7 @@ func layers() map[string]Layer {
 		"cmd/internal/demo":          {6, "starts a cluster and hearth run as processes"},
 		"cmd/internal/install":       {6, "bundles for hosts, and their installation"},
 		"cmd/internal/loginfile":     {1, "the file that hearth login reads"},
+		"cmd/internal/requirements":  {5, "a Python project or requirements file as an environment for workers"},
 		"cmd/internal/run":           {5, "the engine of hearth run: a driver for shell tasks"},
 		"cmd/internal/simulate":      {5, "what-if scheduling: fsm and scheduler on a scenario"},
 		"cmd/localcluster":           {2, "daemons as local processes, and their endpoint files"},

@@ -18,7 +18,7 @@ import (
 func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
 	const task = "Exception in task 0.0\nLost task 0.0 in stage 0.0 (TID 0) (sesame executor 0): \n"
 	for line, want := range map[string]string{
-		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements",
+		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements FILE, or send your project with --requirements DIR",
 		"ValueError: sesame":                            "see `hearth logs REF`",
 	} {
 		for _, r := range []model.ExecutorRef{ref(0), model.DriverIDFor(0, 1).Ref(1)} {

@@ -70,6 +70,8 @@ type Agent interface {
 	PythonLock(ctx context.Context) string
 	// ProposePythonLock sends a lock to the leader, which accepts the first one of each application.
 	ProposePythonLock(ctx context.Context, lock string) error
+	// Download returns the path of a file in the worker's cache, where it stays until unpin is called.
+	Download(ctx context.Context, file model.Artifact) (path string, unpin func(), err error)
 	// RunBuild starts a process and waits for its exit. After an error it kills the process.
 	RunBuild(ctx context.Context, req supervisor.StartRequest) (supervisor.Exit, error)
 }

@@ -32,6 +32,10 @@ const (
 	appsDir       = "apps"  // has a file for each application that may be using the environment
 )
 
+// maxUnused bounds the number of unused entries, each of which counts as at least that part of the budget. Every edit
+// to a project leaves a tiny entry, and Prune measures them all.
+const maxUnused = 512
+
 // OwnersDir is the part of an entry that belongs to its owner's account.
 const OwnersDir = "files"
 
@@ -195,7 +199,7 @@ func (c *Cache) unused(ctx context.Context) map[string]int64 {
 	for _, name := range jobfile.Names(c.dir.Root(), workdir.PythonDir) {
 		entry := filepath.Join(workdir.PythonDir, name)
 		if len(c.Builds(entry)) == 0 && len(jobfile.Names(c.dir.Root(), filepath.Join(entry, appsDir))) == 0 {
-			sizes[entry] = dirtree.Size(ctx, c.dir.Root(), entry, 0)
+			sizes[entry] = max(dirtree.Size(ctx, c.dir.Root(), entry, 0), c.budget/maxUnused)
 		}
 	}
 	return sizes

@@ -33,6 +33,9 @@ func (p *preparation) installRequirements(ctx context.Context) error {
 	if err == nil {
 		err = p.install(ctx, p.tool().Install(spec.Python, p.sparkRelease(), p.currentLock(ctx)))
 	}
+	if wheels, _ := spec.Python.CutWheels(); err == nil && len(wheels) > 0 {
+		err = p.install(ctx, p.tool().Overlay(p.venv, wheels))
+	}
 	// Requirements that another worker could resolve are not at fault for a failure here.
 	if bad, ok := errors.AsType[reconcile.RequirementsError](err); ok && resolvedElsewhere {
 		err = bad.Err

@@ -38,7 +38,7 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 		return ""
 	})
 	checkPeak(t, "the client", clientKiB)
-	r := submit.Wait(t).WantCode(t, 0).WantStderr(t, "hearth: uploading "+path)
+	r := submit.Wait(t).WantCode(t, 0).WantStderr(t, "hearth: uploading "+filepath.Base(path))
 	t.Logf("submitted in %s", r.Took)
 	id := strings.TrimSpace(r.Stdout)
 	first := c.AwaitAttempt(t, id, 1)

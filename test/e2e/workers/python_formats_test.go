@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -54,6 +55,7 @@ func TestPython_AcceptsWhatPipAccepts(t *testing.T) {
 	c.write(t, "pyproject.toml", "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']")
 	runIn(t, c.dir, "sh", "-ec", `git init -q; git add backend.py pyproject.toml; git -c user.name=a -c user.email=a@b commit -qm a; git tag v7
 		git archive --prefix lib-7/ -o lib-7.tar.gz HEAD`)
+	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Dir(e2e.UV(t)))
 	t.Chdir(c.dir)
 	const wheel = "lib-1.0-py3-none-any.whl"
 	wrongHash := " \\\n    --hash=sha256:" + strings.Repeat("0", 64)

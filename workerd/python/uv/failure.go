@@ -19,7 +19,7 @@ var (
 	// badRequirements matches the errors that every worker would have. Any other may come from this worker's
 	// network, mounts or compilers.
 	badRequirements = regexp.MustCompile(`^(No solution found|Couldn't parse|Unexpected ('|hash)|Not a valid .pylock)` +
-		`|Hash mismatch|401 Unauthorized|404 Not Found`)
+		`|Hash mismatch|is incompatible with the current platform|401 Unauthorized|404 Not Found`)
 	otherPlatform = regexp.MustCompile(`has\s+no\s+wheels\s+with`)
 	commitInText  = regexp.MustCompile(`[0-9a-f]{40,64}`)
 	pinOrWord     = regexp.MustCompile(`[\w.-]+==[\w.!+]*\w|\w+`)
@@ -186,6 +186,9 @@ func advice(stderr string) string {
 		return "cannot reach PyPI; an operator can set network.https_proxy, or name a mirror in worker.python_index"
 	case has("Distribution not found at: file:", "`--find-links` directory"):
 		return "workers must be able to read this path; put it on shared storage, or behind a URL"
+	case has("is incompatible with the current platform"):
+		return "a package has compiled code for another CPU or version of Python; " +
+			"name a wheel that was built for the workers, or the package's Git URL, which workers build"
 	case has("--prerelease="):
 		return "to allow pre-releases, add the line --pre to the requirements"
 	case has("--no-build-isolation", "extra-build-dependencies"):

@@ -29,7 +29,8 @@ func parsePip(p *model.Python) (f pipFile) {
 	if p.IsPylock() {
 		return f
 	}
-	for _, line := range model.RequirementLines(model.UnpackHashes(p.Requirements)) {
+	_, rest := p.CutWheels()
+	for _, line := range model.RequirementLines(model.UnpackHashes(rest)) {
 		options, _ := model.PipOptions(line)
 		if options == nil {
 			f.addPackage(line)

@@ -105,7 +105,7 @@ func sparkRequirements(p *model.Python, spark string) string {
 		all = append(all, connectPackages(spark)...)
 	}
 	chosen := func(name string) bool {
-		withVersion := `(?im)^\s*(name\s*=\s*["'])?` + name + `(\[.*\])?[ \t]*["'=<>~!@]`
+		withVersion := `(?im)^\s*(name\s*=\s*["'])?` + name + `(\[.*\])?[ \t]*["'=<>~!@(]`
 		return regexp.MustCompile(withVersion).MatchString(p.Requirements)
 	}
 	var text strings.Builder

@@ -28,10 +28,16 @@ const (
 	createVenv = `uv=$0 version=$1; shift
 own=$(command -v "$(cat python.txt)") &&
 	has=$("$own" -IS -c 'import sys; v = sys.version_info[:2]; assert v >= (3, 8); print("%d.%d" % v)' 2>/dev/null) &&
-	case $version in ` + anyVersion + `|"$has") version=$own; esac
+	case $version in
+	` + anyVersion + `|"$has") version=$own;;
+	[\<\>=~!]*) ! (` + ownIsInRange + `) || version=$own;;
+	esac
 "$uv" venv -q --no-project --python "$version" venv
 export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 `
+	// uv compares the versions: it finds the active environment first, if that is in the range.
+	ownIsInRange = `export VIRTUAL_ENV="$PWD/probe"; "$uv" venv -q --no-project --python "$own" probe &&
+		[ "$("$uv" python find --no-project "$version" 2>/dev/null)" -ef probe/bin/python ]`
 	// shortTimeouts is for packages that the work may not need. An index that drops packets then costs seconds.
 	shortTimeouts = `export UV_HTTP_CONNECT_TIMEOUT=3 UV_HTTP_RETRIES=1`
 	printVersion  = `venv/bin/python -IS -c 'import sys; print("# python %d.%d" % sys.version_info[:2])'
@@ -102,6 +108,8 @@ func (t Tool) CheckIndex() error {
 type Command struct {
 	Argv  []string
 	Files map[string]string // content by name
+	// Wheels must be in the directory too.
+	Wheels []model.Wheel
 	// Optional means that the work also starts without the result.
 	Optional bool
 }
@@ -156,7 +164,10 @@ func (t Tool) Install(p *model.Python, spark, lock string) Command {
 	if m := lockedVersion.FindStringSubmatch(lock); m != nil {
 		version = m[1]
 	}
-	return t.command(cmp.Or(p.Version, version), pip, script+seal, files)
+	if !p.HasVersionRange() {
+		version = cmp.Or(p.Version, version)
+	}
+	return t.command(version, pip, script+seal, files)
 }
 
 func (t Tool) command(python string, pip pipFile, script string, files map[string]string) Command {
@@ -175,7 +186,7 @@ func (t Tool) command(python string, pip pipFile, script string, files map[strin
 	return Command{Argv: append(argv, slices.Compact(pip.flags)...), Files: files}
 }
 
-// requirementFiles returns uv's input. For a Spark process it leaves out sparkPackages.
+// requirementFiles returns uv's input. It leaves out the uploaded wheels and, for a Spark process, sparkPackages.
 func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]string {
 	if p.IsPylock() { // to which --excludes does not apply
 		const table = "\n[[packages]]"
@@ -192,6 +203,12 @@ func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]str
 	}
 	if spark != "" {
 		files["excludes.txt"] = strings.ReplaceAll(sparkPackages, "|", "\n")
+	}
+	wheels, _ := p.CutWheels()
+	for _, w := range wheels { // another package may depend on one, whose name on the index may be a stranger's
+		if w.Marker == "" {
+			files["excludes.txt"] += "\n" + w.Package()
+		}
 	}
 	return files
 }

@@ -50,7 +50,7 @@ func (f *workFlags) bind(cmd *cobra.Command, retriesDefault string) {
 	f.bindWaiting(cmd)
 	fs := cmd.Flags()
 	fs.StringVar(&f.name, "name", "", "job name (default: the program name)")
-	f.python = bindPython(fs)
+	f.python.bind(fs)
 	f.recurring.bind(cmd)
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver whenever it fails or its worker is lost")
 	fs.IntVar(&f.retries, "retries", 0, "times to run again after a failure (default: "+retriesDefault+")")
@@ -195,7 +195,7 @@ func (f *workFlags) check(ps *problems) {
 
 // addCommonProperties adds the flags of bind that were given to the properties of `hearth spark submit`.
 func (f *workFlags) addCommonProperties(cmd *cobra.Command, props map[string]string) {
-	maps.Copy(props, f.python)
+	maps.Copy(props, f.python.properties)
 	if f.name != "" {
 		props["spark.app.name"] = f.name
 	}

@@ -88,7 +88,7 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	defer func() { _ = c.Close() }()
 	ctx, done := f.cluster.WaitContext(cmd)
 	defer done()
-	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
+	if err := f.upload(ctx, c.Client, s.Err); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)

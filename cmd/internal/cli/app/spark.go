@@ -74,7 +74,7 @@ By default, submit returns once the driver is placed. With --wait it behaves
 like "hearth wait". --retries above 0 implies --supervise.
 
 ` + recurringHelp,
-		Example: "  hearth spark submit --wait --py-files helpers.py etl.py 2026-11-30\n" +
+		Example: "  hearth spark submit --follow --requirements . jobs/etl.py 2026-11-30\n" +
 			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar\n" +
 			"  hearth spark submit --name clicks --supervise --replace --notify oncall stream.py\n" +
 			"  hearth spark submit --name nightly --schedule '0 2 * * *' --time-zone Europe/Berlin etl.py",
@@ -92,6 +92,10 @@ like "hearth wait". --retries above 0 implies --supervise.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return f.explain(f.manage(cmd, s))
+			}
+			defer f.python.close()
+			if err := f.python.load(cmd, s, args[0]); err != nil {
+				return err
 			}
 			req, err := f.request(cmd, s, args)
 			if err != nil {

@@ -173,7 +173,7 @@ a saved property. Paths in properties refer to the workers.`,
 	fs.StringArrayVar(&secrets, "secret", nil, sparkSecretUsage+`; replaces the saved list, and "" clears it`)
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
 	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
-	python := bindPython(fs)
+	var python pythonFlags
 	shared := []string{
 		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
 		"packages", "queue", "spark-version",
@@ -184,7 +184,7 @@ a saved property. Paths in properties refer to the workers.`,
 		}
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		maps.Copy(req.Properties, python)
+		maps.Copy(req.Properties, python.properties)
 		resp, err := c.StartConnectServer(ctx, req)
 		if err != nil {
 			return nil, nil, err
@@ -193,7 +193,7 @@ a saved property. Paths in properties refer to the workers.`,
 		warnIfCannotStart(ctx, s, c, string(resp.Job))
 		return cmdutil.Done("starting %s", resp.Job)
 	}
-	cmdutil.ClientCommand(s, cmd, call)
+	pythonCommand(s, cmd, &python, call)
 	groupConnectRestartFlags(cmd)
 	return cmd
 }

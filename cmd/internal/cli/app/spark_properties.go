@@ -57,7 +57,7 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "file to create or update (mode 0600)")
-	python := bindPython(cmd.Flags())
+	var python pythonFlags
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		cluster, err := c.Status(ctx)
 		if err != nil {
@@ -78,7 +78,7 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		defaults := sparkConfFile(s.Env, sparkconf.DefaultsFile)
 		site := propertiesSite{settings: settings, cluster: cluster}
 		changes := connectionProperties(masters, access)
-		maps.Copy(changes, python)
+		maps.Copy(changes, python.properties)
 		size, err := updateProperties(out, defaults, changes, s.Env, site)
 		if err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
@@ -86,7 +86,7 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		printSizing(cmd, size)
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return pythonCommand(s, cmd, &python, call)
 }
 
 // sparkMasters returns the addresses of the open Spark ports.

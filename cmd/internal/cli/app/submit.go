@@ -93,6 +93,10 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 			"  hearth submit --name backup --schedule '30 1 * * *' --file backup.sh -- sh backup.sh",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			defer f.python.close()
+			if err := f.python.load(cmd, s, scriptOf(args, f.chdir, f.files)); err != nil {
+				return err
+			}
 			spec, err := f.spec(cmd.Context(), cmd.Flags(), s, args)
 			if err != nil {
 				return err

@@ -33,15 +33,20 @@ type localFiles struct {
 // addFlags adds the values of --file.
 func (l *localFiles) addFlags(list []string) error {
 	for _, f := range list {
-		path, name, ok := strings.Cut(f, ":")
-		if !ok {
-			name = filepath.Base(path)
-		}
-		if err := l.add(path, name); err != nil {
+		if err := l.add(splitFileFlag(f)); err != nil {
 			return fmt.Errorf("--file %q: %w", f, err)
 		}
 	}
 	return nil
+}
+
+// splitFileFlag splits PATH[:NAME].
+func splitFileFlag(value string) (path, name string) {
+	path, name, ok := strings.Cut(value, ":")
+	if !ok {
+		name = filepath.Base(path)
+	}
+	return path, name
 }
 
 // add adds the file at path under the given name. It ignores an exact duplicate. Spec validation
@@ -74,6 +79,14 @@ func (l *localFiles) has(name string, file client.LocalFile) bool {
 	})
 }
 
+// upload sends the job's wheels and its other large files.
+func (f *workFlags) upload(ctx context.Context, c *client.Client, out io.Writer) error {
+	if err := f.python.upload(ctx, c, out); err != nil {
+		return err
+	}
+	return f.local.upload(ctx, c, out)
+}
+
 // upload sends the large files that the masters lack, and shows its progress on out.
 func (l *localFiles) upload(ctx context.Context, c *client.Client, out io.Writer) error {
 	f, ok := out.(*os.File)
@@ -103,7 +116,8 @@ type uploadProgress struct {
 func (p *uploadProgress) update(sent int64) {
 	if !p.started {
 		p.started = true
-		_, _ = fmt.Fprintf(p.out, "hearth: uploading %s (% .1f)\n", p.file.Path, decor.SizeB1024(p.file.Size))
+		name := filepath.Base(p.file.Path)
+		_, _ = fmt.Fprintf(p.out, "hearth: uploading %s (% .1f)\n", name, decor.SizeB1024(p.file.Size))
 		if p.terminal {
 			p.box = mpb.New(mpb.WithOutput(p.out), mpb.WithWidth(40), mpb.WithAutoRefresh())
 			// A bar that starts without a total never completes by itself, so a retry can rewind it.

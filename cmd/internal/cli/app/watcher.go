@@ -143,7 +143,7 @@ func (f *workFlags) startAndWait(
 	ctx, done := f.cluster.WaitContext(cmd)
 	defer done()
 	wait := f.wait || f.follow
-	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
+	if err := f.upload(ctx, c.Client, s.Err); err != nil {
 		return faultCode(wait, err)
 	}
 	registerCtx, timeout := ctx, f.cluster.Timeout
@@ -199,6 +199,7 @@ func attend(
 	if submittedOnly || !p.terminal {
 		return nil
 	}
+	defer f.python.suggestProject(cmd, v.Reason)
 	return jobExit(s.Err, v)
 }
 

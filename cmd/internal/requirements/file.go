@@ -1,10 +1,9 @@
-package app
+package requirements
 
 import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -30,54 +29,35 @@ const (
 	maxIncludeBytes = 16 << 20
 )
 
-var (
-	// foreignWheel matches the lines of a pylock.toml that no worker needs. They are about half of uv's.
-	foreignWheel = regexp.MustCompile(`(?m)^[ \t]*\{[^{}\n]*-(macosx_|win|ios_|android_)[\w.]*\.whl"` +
-		`[^{}\n]*\{[^{}\n]*\} \},\r?\n`)
-	// relativePackage captures a package's relative path, its extras, and its marker and options.
-	relativePackage = regexp.MustCompile(`^(?:file:)?(\.[^\[;]*?|[\w.-]+/[^\[;]*?|[\w.+-]+\.(?:whl|zip|tar\.gz))` +
-		`(\[.*?\])?(\s*;.*|\s+-.*)?$`)
-	// packageName captures the name at the start of a wheel's, zip file's or tarball's file name.
-	packageName = regexp.MustCompile(`^([\w.-]+?)-\d`)
-	// pipVariable is the only form of a variable that pip expands.
-	pipVariable = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
-)
+// pipVariable is the only form of a variable that pip expands.
+var pipVariable = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
 
-// readRequirements returns what workers need of a file. That includes the files that it names with -r and -c.
-func readRequirements(path string) (string, error) {
-	text, err := readText(path)
-	if err != nil {
-		return "", err
-	}
-	if (&model.Python{Requirements: text}).IsPylock() {
-		return foreignWheel.ReplaceAllString(text, ""), nil
-	}
-	if ext := filepath.Ext(path); ext == ".toml" || filepath.Base(path) == "uv.lock" {
-		return "", fmt.Errorf("%s is neither a requirements file nor a pylock.toml; "+
-			"convert it with `uv export --no-emit-project`", path)
-	}
-	lines, err := requirementsFile{location: path}.expand(text)
-	text = cmp.Or(strings.Join(lines, "\n"), "# no packages")
-	if len(text) > model.MaxRequirementsBytes {
-		text = model.PackHashes(text)
-	}
-	return text, err
-}
+// source says where requirements come from, and so what a local project among them adds to its wheel.
+type source int
+
+const (
+	usersFile source = iota // its lock and its Python version
+	metadata                // the dependencies that it names, because a library's own lock does not count
+	lockFile                // nothing, because the lock is complete
+)
 
 // requirementsFile is a path or URL from which requirements are read.
 type requirementsFile struct {
+	reader      *Reader
 	location    string
+	base        string // of relative packages; as in pip, it is the current directory for a usersFile
+	source      source
 	constraints bool // it was named with -c
 	depth       int
 }
 
-// expand returns the lines of the file's text, without includes and relative paths.
-func (f requirementsFile) expand(text string) (lines []string, err error) {
+// expand returns the lines of the file's text, without includes and local packages.
+func (f requirementsFile) expand(ctx context.Context, text string) (lines []string, err error) {
 	for _, line := range model.RequirementLines(text) {
 		if err := model.CheckRequirementURLs(line); err != nil { // first, because other errors quote the line
 			return nil, fmt.Errorf("%s: %w", f.location, err)
 		}
-		expanded, err := f.expandLine(line)
+		expanded, err := f.expandLine(ctx, line)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.location, err)
 		}
@@ -86,7 +66,7 @@ func (f requirementsFile) expand(text string) (lines []string, err error) {
 	return lines, nil
 }
 
-func (f requirementsFile) expandLine(line string) (lines []string, err error) {
+func (f requirementsFile) expandLine(ctx context.Context, line string) (lines []string, err error) {
 	options, err := model.PipOptions(line)
 	switch {
 	case err != nil:
@@ -94,8 +74,7 @@ func (f requirementsFile) expandLine(line string) (lines []string, err error) {
 	case options == nil && f.constraints:
 		return []string{model.ConstrainOption + " " + line}, nil
 	case options == nil:
-		line, err = absolutePackage(line)
-		return []string{line}, err
+		return f.expandPackage(ctx, "", line)
 	}
 	for _, o := range options {
 		switch o.Name {
@@ -103,10 +82,9 @@ func (f requirementsFile) expandLine(line string) (lines []string, err error) {
 			if o.Name == "--constraint" && strings.Contains(o.Value, "${") { // the worker has the secret
 				return []string{line}, nil
 			}
-			return f.include(o)
+			return f.include(ctx, o)
 		case "--editable":
-			o.Value, err = absolutePackage(o.Value)
-			return []string{"-e " + strings.TrimPrefix(o.Value, "-e ")}, err
+			return f.expandPackage(ctx, "-e ", o.Value)
 		case "--find-links":
 			o.Value = f.absoluteLinks(o.Value)
 		}
@@ -118,8 +96,9 @@ func (f requirementsFile) expandLine(line string) (lines []string, err error) {
 	return lines, nil
 }
 
-func (f requirementsFile) include(o model.PipOption) ([]string, error) {
-	other := requirementsFile{location: f.sibling(o.Value), constraints: o.Name == "--constraint", depth: f.depth + 1}
+func (f requirementsFile) include(ctx context.Context, o model.PipOption) ([]string, error) {
+	other := f
+	other.location, other.constraints, other.depth = f.sibling(o.Value), o.Name == "--constraint", f.depth+1
 	readsThisHost := !isRemote(other.location) || strings.Contains(o.Value, "${")
 	if isRemote(f.location) && readsThisHost {
 		return nil, fmt.Errorf("%s %s: a downloaded file must not read your files or variables; "+
@@ -128,11 +107,11 @@ func (f requirementsFile) include(o model.PipOption) ([]string, error) {
 	if other.depth > maxIncludeDepth {
 		return nil, fmt.Errorf("%s includes itself; remove that line", o.Value)
 	}
-	text, err := readText(expandVariables(other.location))
+	text, err := readText(ctx, expandVariables(other.location))
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", o.Name, o.Value, err)
 	}
-	return other.expand(text)
+	return other.expand(ctx, text)
 }
 
 // expandVariables replaces each pipVariable that is set with its value.
@@ -180,58 +159,20 @@ func (f requirementsFile) absoluteLinks(dir string) string {
 	return abs
 }
 
-// absolutePackage resolves a package's relative path in the current directory, like pip. Workers reuse an
-// environment while its requirements stay the same. A file therefore gets its hash, and a directory becomes editable.
-func absolutePackage(line string) (string, error) {
-	m := relativePackage.FindStringSubmatch(line)
-	if m == nil {
-		return line, nil
-	}
-	path, err := filepath.Abs(m[1])
-	if err != nil {
-		return "", err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return "", fmt.Errorf("%.120q: %w; submit from the directory in which you run pip", line, err)
-	}
-	location, extras, rest := (&url.URL{Scheme: "file", Path: path}).String(), m[2], " "+strings.TrimSpace(m[3])
-	name := packageName.FindStringSubmatch(filepath.Base(path))
-	switch {
-	case info.IsDir():
-		return strings.TrimSpace("-e " + location + extras + rest), nil
-	case name == nil:
-		return strings.TrimSpace(location + extras + rest), nil
-	}
-	digest, err := hashFile(path)
-	return strings.TrimSpace(fmt.Sprintf("%s%s @ %s#sha256=%x%s", name[1], extras, location, digest, rest)), err
-}
-
-func hashFile(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	digest := sha256.New()
-	_, err = io.Copy(digest, file)
-	return digest.Sum(nil), err
-}
-
 // readText reads a path or URL.
-func readText(location string) (string, error) {
-	read := os.ReadFile
+func readText(ctx context.Context, location string) (string, error) {
 	if u, err := url.Parse(location); err == nil && u.Scheme == "file" {
 		location = u.Path
 	} else if strings.Contains(location, "://") {
-		read = download
+		data, err := download(ctx, location)
+		return decodeText(data), err
 	}
-	data, err := read(location)
+	data, err := os.ReadFile(location)
 	return decodeText(data), err
 }
 
-func download(location string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), includeTimeout)
+func download(ctx context.Context, location string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, includeTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {

@@ -1,4 +1,4 @@
-package app
+package requirements
 
 import (
 	"cmp"
@@ -25,13 +25,13 @@ func TestReadRequirements_IncludesAndTrims(t *testing.T) {
 		{name: "missing.txt", text: "./lib[x]", err: `missing.txt: "./lib[x]"`},
 		{name: "pylock.toml", text: pylock + wheel("win_amd64") + wheel("macosx_11_0_arm64") + "]", want: pylock + "]"},
 		{name: "loop.txt", text: "--requirement=loop.txt", err: "includes itself"},
-		{name: "pyproject.toml", text: "[project]", err: "uv export"},
+		{name: "ruff.toml", text: "[lint]", err: "name a project's directory"},
 	} {
 		path := filepath.Join(dir, tc.name)
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readRequirements(path); tc.err == "" && got != tc.want || !strings.Contains(fmt.Sprint(err), cmp.Or(tc.err, "<nil>")) {
+		if got, err := readRequirements(t, path); tc.err == "" && got != tc.want || !strings.Contains(fmt.Sprint(err), cmp.Or(tc.err, "<nil>")) {
 			t.Errorf("%s: got %q, error %v; want %q, error %q", tc.name, got, err, tc.want, tc.err)
 		}
 	}
@@ -50,7 +50,7 @@ func TestReadRequirements_IncludeTakesAnyPassword(t *testing.T) {
 	if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := readRequirements(path); got != "served" {
+	if got, err := readRequirements(t, path); got != "served" {
 		t.Errorf("got %q and %v, want the served file", got, err)
 	}
 }
@@ -76,9 +76,10 @@ func TestReadRequirements_DownloadedFileCannotReadThisHost(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"-r " + private: "served", "-r file://" + private: "must not read", "-r ${PRIVATE}": "must not read",
+		"-e " + dir: "-e " + dir + "<nil>",
 	} {
 		remote = line
-		if got, err := readRequirements(dir + "/top.txt"); !strings.Contains(got+fmt.Sprint(err), want) {
+		if got, err := readRequirements(t, dir+"/top.txt"); !strings.Contains(got+fmt.Sprint(err), want) {
 			t.Errorf("%s: got %q, %v; want %q", line, got, err, want)
 		}
 	}

@@ -1,0 +1,9 @@
+// Package requirements turns a requirements file, a Python project or a script on the user's machine into the
+// environment that workers build (ADR 0033). Local packages become wheels to upload, and everything else becomes
+// lines in pip's format.
+//
+//   - reader.go is the entry point.
+//   - file.go reads pip's format, and local.go the lines of it that name a path.
+//   - project.go reads pyproject.toml and lock files, and script.go inline metadata (PEP 723).
+//   - wheel.go builds and inspects wheels, for which uv.go runs uv.
+package requirements

@@ -1,0 +1,221 @@
+package requirements
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	projectFile = "pyproject.toml"
+	uvLock      = "uv.lock"
+	poetryLock  = "poetry.lock"
+)
+
+// minorVersion captures the version in a .python-version or a pyvenv.cfg. Workers need not have the same patch release.
+var minorVersion = regexp.MustCompile(`(?m)^(?:cpython[-@]|python|version(?:_info)? = )?(3\.\d+)`)
+
+// pyproject is the part of a pyproject.toml that a wheel's metadata cannot replace.
+type pyproject struct {
+	BuildSystem map[string]any `toml:"build-system"`
+	Project     struct {
+		Name           string
+		RequiresPython string `toml:"requires-python"`
+		Dependencies   []string
+		Optional       map[string][]string `toml:"optional-dependencies"`
+	}
+	Tool struct {
+		UV     map[string]any
+		Poetry struct {
+			PackageMode  *bool `toml:"package-mode"`
+			Dependencies map[string]any
+			Source       []struct{ URL string }
+		}
+	}
+}
+
+// readTOML leaves v alone if the file does not exist.
+func readTOML(path string, v any) error {
+	if _, err := toml.DecodeFile(path, v); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// isProject is false for a directory whose pyproject.toml only configures tools.
+func isProject(dir string) bool {
+	if exists(filepath.Join(dir, "setup.py")) || exists(filepath.Join(dir, uvLock)) {
+		return true
+	}
+	path := filepath.Join(dir, projectFile)
+	keys, err := toml.DecodeFile(path, new(struct{}))
+	if err != nil {
+		return exists(path) // addProject reports the error
+	}
+	return keys.IsDefined("project") || keys.IsDefined("build-system") || keys.IsDefined("tool", "poetry")
+}
+
+// FindProject returns the directory of the project that contains path, relative to the current one, or "".
+func FindProject(path string) string {
+	dir, _ := filepath.Abs(path)
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if isProject(dir) {
+			current, _ := os.Getwd()
+			relative, _ := filepath.Rel(current, dir)
+			return relative
+		}
+	}
+	return ""
+}
+
+// addProject returns the dependencies of the project in a directory, and adds its wheel and Python version.
+func (r *Reader) addProject(ctx context.Context, p localPackage) (lines []string, err error) {
+	if !isProject(p.path) {
+		return nil, fmt.Errorf("%s has no Python project; name a directory with a %s, or a requirements file",
+			p.path, projectFile)
+	}
+	var project pyproject
+	if err := readTOML(filepath.Join(p.path, projectFile), &project); err != nil {
+		return nil, err
+	}
+	own := project.withoutCode(p.path)
+	if project.isPackage(p.path) {
+		own, err = r.addWheel(ctx, p)
+		if own == nil {
+			return nil, err
+		}
+	} else {
+		r.Warn("%s is not a package, so the job gets only its dependencies; "+
+			"to send its modules too, give it a [build-system] as `uv init --package` does", p.path)
+	}
+	root, _ := r.uv(ctx, p.path, []string{"workspace", "dir"}) // it fails for a project that is not uv's
+	root = cmp.Or(strings.TrimSpace(root), p.path)
+	r.version = cmp.Or(r.version, versionInUse(p.path), versionInUse(root), versionRange(own.python))
+	if !exists(filepath.Join(root, uvLock)) {
+		return r.unlockedDependencies(ctx, p, &project, own)
+	}
+	// Unlike --frozen, --locked fails if a dependency was added to pyproject.toml by hand.
+	args := []string{"--locked", "--no-default-groups", "--no-emit-project"}
+	for _, extra := range p.extras {
+		args = append(args, "--extra="+extra)
+	}
+	return r.export(ctx, p.path, root, args...)
+}
+
+// isPackage follows uv and Poetry. A project without a build system is also one if it has a layout that pip can build.
+func (p *pyproject) isPackage(dir string) bool {
+	if chosen, ok := p.Tool.UV["package"].(bool); ok {
+		return chosen
+	}
+	if chosen := p.Tool.Poetry.PackageMode; chosen != nil {
+		return *chosen
+	}
+	if p.BuildSystem != nil || exists(filepath.Join(dir, "setup.py")) {
+		return true
+	}
+	module := filepath.Join(strings.ReplaceAll(normalize(p.Project.Name), "-", "_"), "__init__.py")
+	return exists(filepath.Join(dir, module)) || exists(filepath.Join(dir, "src", module))
+}
+
+// withoutCode returns the metadata of a project that is not built.
+func (p *pyproject) withoutCode(dir string) *wheel {
+	w := &wheel{source: dir, requires: p.Project.Dependencies, python: p.Project.RequiresPython}
+	w.File, w.expanded = strings.ReplaceAll(p.Project.Name, "-", "_"), map[string]bool{}
+	for _, extra := range slices.Sorted(maps.Keys(p.Project.Optional)) {
+		w.extras = append(w.extras, normalize(extra))
+		for _, line := range p.Project.Optional[extra] {
+			w.requires = append(w.requires, withMarker(line, fmt.Sprintf("extra == %q", extra)))
+		}
+	}
+	return w
+}
+
+// unlockedDependencies returns what a project without a uv.lock names, in the versions of its poetry.lock if it has one.
+func (r *Reader) unlockedDependencies(
+	ctx context.Context, p localPackage, project *pyproject, own *wheel,
+) ([]string, error) {
+	for _, key := range []string{
+		"sources", "index", "index-url", "extra-index-url", "override-dependencies", "constraint-dependencies",
+	} {
+		if project.Tool.UV[key] != nil { // without it, workers could take a stranger's package of the same name
+			return nil, fmt.Errorf("%s has tool.uv.%s, which only a lock can apply; run `uv lock` there", p.path, key)
+		}
+	}
+	poetry := project.Tool.Poetry
+	delete(poetry.Dependencies, "python")
+	if len(own.requires) == 0 && len(poetry.Dependencies) > 0 && !project.isPackage(p.path) {
+		return nil, fmt.Errorf("%s has its dependencies in a format that only Poetry reads; "+
+			"move them to the table [project], or name the output of `poetry export`", p.path)
+	}
+	lines, err := r.dependencies(ctx, own, p.extras)
+	if err != nil {
+		return nil, err
+	}
+	for _, source := range poetry.Source {
+		if source.URL != "" { // PyPI has none
+			lines = append(lines, "--extra-index-url "+source.URL)
+		}
+	}
+	constraints, err := poetryConstraints(filepath.Join(p.path, poetryLock))
+	return append(lines, constraints...), err
+}
+
+// poetryConstraints returns the versions that a poetry.lock has chosen for the main group, if the file exists.
+func poetryConstraints(path string) (lines []string, err error) {
+	var lock struct {
+		Package []struct {
+			Name, Version string
+			Groups        []string // empty before Poetry 2
+			Markers       any      // a text, or one for each group
+		}
+	}
+	if err := readTOML(path, &lock); err != nil {
+		return nil, err
+	}
+	versions := map[string]int{}
+	for _, p := range lock.Package {
+		versions[p.Name]++
+	}
+	for _, p := range lock.Package {
+		if len(p.Groups) > 0 && !slices.Contains(p.Groups, "main") {
+			continue
+		}
+		if byGroup, ok := p.Markers.(map[string]any); ok {
+			p.Markers = byGroup["main"]
+		}
+		line := fmt.Sprintf("%s %s==%s", model.ConstrainOption, p.Name, p.Version)
+		// A constraint installs nothing, so it needs its marker only to choose between versions.
+		if marker, _ := p.Markers.(string); versions[p.Name] == 1 {
+			lines = append(lines, line)
+		} else if marker != "" {
+			lines = append(lines, withMarker(line, marker))
+		}
+	}
+	return lines, nil
+}
+
+// versionInUse returns the minor version of Python with which the user runs the project in dir, or "".
+func versionInUse(dir string) string {
+	for _, name := range []string{".python-version", ".venv/pyvenv.cfg"} {
+		text, _ := os.ReadFile(filepath.Join(dir, name)) // both are optional
+		if m := minorVersion.FindSubmatch(text); m != nil {
+			return string(m[1])
+		}
+	}
+	return ""
+}
+
+// versionRange converts requires-python to the form of model.Python.Version.
+func versionRange(specifiers string) string { return strings.Join(strings.Fields(specifiers), "") }

@@ -1,0 +1,65 @@
+package requirements
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+)
+
+var (
+	// scriptBlock captures the comment lines of inline metadata (PEP 723).
+	scriptBlock   = regexp.MustCompile(`(?m)^# /// script\n((?:#(?: .*)?\n)*)# ///$`)
+	commentPrefix = regexp.MustCompile(`(?m)^# ?`)
+)
+
+// inlineMetadata returns the TOML in a Python script. It returns "" if there is none, or no such file on this machine.
+func inlineMetadata(script string) string {
+	info, err := os.Stat(script)
+	if err != nil || !info.Mode().IsRegular() || filepath.Ext(script) != ".py" {
+		return ""
+	}
+	data, _ := os.ReadFile(script) // the upload or the job reports it
+	m := scriptBlock.FindStringSubmatch(strings.ReplaceAll(decodeText(data), "\r\n", "\n"))
+	if m == nil {
+		return ""
+	}
+	return commentPrefix.ReplaceAllString(m[1], "")
+}
+
+// HasInlineMetadata reports whether path is a Python script that names its own dependencies (PEP 723).
+func HasInlineMetadata(path string) bool { return inlineMetadata(path) != "" }
+
+// ReadScript returns the environment of a script's inline metadata. It needs uv only if the script has a lock or
+// settings for uv.
+func (r *Reader) ReadScript(ctx context.Context, script string) (Environment, error) {
+	var inline struct {
+		RequiresPython string `toml:"requires-python"`
+		Dependencies   []string
+		Tool           struct{ UV map[string]any }
+	}
+	if _, err := toml.Decode(inlineMetadata(script), &inline); err != nil {
+		return Environment{}, fmt.Errorf("the block `# /// script` of %s: %w", script, err)
+	}
+	r.version = versionRange(inline.RequiresPython)
+	dir, selectScript := filepath.Dir(script), "--script="+filepath.Base(script)
+	var lines []string
+	var err error
+	switch {
+	case exists(script + ".lock"):
+		lines, err = r.export(ctx, dir, dir, selectScript, "--locked")
+	case len(inline.Tool.UV) > 0:
+		lines, err = r.export(ctx, dir, dir, selectScript)
+	default:
+		file := requirementsFile{reader: r, location: script, base: dir, source: metadata}
+		lines, err = file.expand(ctx, strings.Join(inline.Dependencies, "\n"))
+	}
+	if err != nil {
+		return Environment{}, err
+	}
+	return r.finish(ctx, lines)
+}

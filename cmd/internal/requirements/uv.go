@@ -1,0 +1,74 @@
+package requirements
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// maxErrorLines bounds what an error quotes of a failed build, whose cause is at the end.
+const maxErrorLines = 25
+
+// findUV prefers the uv that was installed with Hearth's wheel, whose environment need not be activated.
+func findUV() (string, error) {
+	self, _ := os.Executable()
+	if self, err := filepath.EvalSymlinks(self); err == nil {
+		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), "uv")); err == nil {
+			return path, nil
+		}
+	}
+	path, err := exec.LookPath("uv")
+	if err != nil {
+		return "", errors.New("sending a Python project needs uv on this machine; install it with `pip install uv`")
+	}
+	return path, nil
+}
+
+// uv runs uv in dir with further variables, and returns its stdout.
+func (r *Reader) uv(ctx context.Context, dir string, args []string, env ...string) (string, error) {
+	path, err := findUV()
+	if err != nil {
+		return "", err
+	}
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, path, append([]string{"--color=never"}, args...)...)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, slices.Concat(r.Env, env), &stderr
+	cmd.WaitDelay = time.Second // a build backend may outlive an interrupted uv
+	stdout, err := cmd.Output()
+	if err != nil {
+		lines := strings.Split(strings.TrimSpace(stderr.String()), "\n")
+		tail := strings.Join(lines[max(len(lines)-maxErrorLines, 0):], "\n")
+		return "", fmt.Errorf("uv %s: %w\n%s", args[0], err, model.RedactText(tail))
+	}
+	return string(stdout), nil
+}
+
+// export returns the locked requirements of the project in dir, or of the script that args name. It builds the local
+// packages among them, whose paths are relative to base.
+func (r *Reader) export(ctx context.Context, dir, base string, args ...string) ([]string, error) {
+	args = append([]string{
+		"export", "--format=requirements.txt", "--no-header", "--no-annotate", "--emit-index-url", "--emit-find-links",
+		"--prune=" + clientPackage,
+	}, args...)
+	text, err := r.uv(ctx, dir, args)
+	const roomForWheels = 8 << 10
+	packed := model.PackHashes(strings.Join(model.RequirementLines(text), "\n"))
+	if len(packed) > model.MaxRequirementsBytes-roomForWheels {
+		r.Warn("the lock has too many hashes for a job, so workers install its versions without verifying them")
+		text, err = r.uv(ctx, dir, append(args, "--no-hashes"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	text = strings.TrimPrefix(text, "--index-url https://pypi.org/simple\n") // the workers may have a mirror
+	file := requirementsFile{reader: r, location: filepath.Join(base, uvLock), base: base, source: lockFile}
+	return file.expand(ctx, text)
+}
