@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -23,7 +23,7 @@ func withEmptyMaster(t *testing.T, dir string, test func(*simCLI)) {
 	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		if _, err := os.Stat(dir); err != nil { // in virtual time, like the certificates
-			if _, err := install.Init(dir, install.Spec{Hosts: []string{c.Addr("m1")}, Operator: "olga"}); err != nil {
+			if _, err := bundle.Init(dir, bundle.Spec{Hosts: []string{c.Addr("m1")}, Operator: "olga"}); err != nil {
 				t.Fatal(err)
 			}
 		}

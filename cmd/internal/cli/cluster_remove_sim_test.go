@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
@@ -28,12 +28,12 @@ type hostsRig struct {
 func newHostsRig(t *testing.T, c *testcluster.Cluster) hostsRig {
 	c.StartMasters(3)
 	r := hostsRig{newSimCLI(t, c, c.Settled(20*time.Second)), filepath.Join(t.TempDir(), "prod"), map[string]*testcluster.Worker{}}
-	spec := install.Spec{Operator: "olga"}
+	spec := bundle.Spec{Operator: "olga"}
 	for _, host := range []string{"m1", "m2", "m3", "w1"} {
 		r.workers[host] = c.StartWorkerOn(host, workerd.Config{Name: "host-" + host, Cores: 4, MemoryMiB: 4096})
 		spec.Hosts = append(spec.Hosts, c.Addr(host))
 	}
-	if _, err := install.Init(r.dir, spec); err != nil {
+	if _, err := bundle.Init(r.dir, spec); err != nil {
 		t.Fatal(err)
 	}
 	c.AwaitWorkers(4, 10*time.Second)
@@ -43,7 +43,7 @@ func newHostsRig(t *testing.T, c *testcluster.Cluster) hostsRig {
 func (r hostsRig) remove(host, flags string, code int, texts ...string) {
 	r.t.Helper()
 	r.want("cluster remove "+r.dir+" "+r.c.Addr(host)+" "+flags, code, texts...)
-	dir, err := install.Open(r.dir)
+	dir, err := bundle.Open(r.dir)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestSimClusterRemove_DeadHostAndRefusals(t *testing.T) {
 		r.wantWorker(leader.Host, model.WorkerAlive)
 
 		other := filepath.Join(t.TempDir(), "other")
-		if _, err := install.Init(other, install.Spec{Hosts: []string{"a", c.Addr("w1")}, Operator: "olga"}); err != nil {
+		if _, err := bundle.Init(other, bundle.Spec{Hosts: []string{"a", c.Addr("w1")}, Operator: "olga"}); err != nil {
 			t.Fatal(err)
 		}
 		r.want("cluster remove "+other+" "+c.Addr("w1"), cmdutil.ExitUsage, "has none of the masters a")
@@ -136,7 +136,7 @@ func TestSimClusterRemove_MasterThatAutopilotDropped(t *testing.T) {
 	testtier.Long(t)
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		r, fourth := newHostsRig(t, c), c.StartMaster(3)
-		dir, err := install.Open(r.dir)
+		dir, err := bundle.Open(r.dir)
 		if err == nil {
 			_, err = dir.Add([]string{c.Addr(fourth.Host)}, true)
 		}

@@ -4,92 +4,22 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/security/ca"
-	"github.com/hearthd/hearth/security/tlsconf"
 )
 
-// The masters' keys, in a cluster's directory, in bundles and on hosts.
-const (
-	sparkSecretFile = "spark-secret"
-	secretsKeyFile  = "secrets.key"
-)
-
-const (
-	connectPort    = 15002
-	maxBundleBytes = 1 << 20
-)
-
-// Shared is what all hosts of a cluster know about it.
-type Shared struct {
-	// ID is random. Unlike the name, it is unique, and unlike the CA, it never changes.
-	ID      string   `json:"id"`
-	Name    string   `json:"name"`
-	DNSName string   `json:"dns_name,omitempty"` // resolves to all masters
-	Masters []string `json:"masters"`
-	// Dedicated means that the masters' hosts run no worker.
-	Dedicated bool `json:"dedicated,omitempty"`
-	// PythonIndex is the workers' worker.python_index.
-	PythonIndex string `json:"python_index,omitempty"`
-}
-
-// Roles returns the daemons of a host.
-func (s Shared) Roles(host string) []tlsconf.Role {
-	switch {
-	case !slices.Contains(s.Masters, host):
-		return []tlsconf.Role{tlsconf.RoleWorker}
-	case s.Dedicated:
-		return []tlsconf.Role{tlsconf.RoleMaster}
-	}
-	return []tlsconf.Role{tlsconf.RoleMaster, tlsconf.RoleWorker}
-}
-
-func (s Shared) grpcAddrs() (addrs []string) {
-	for _, host := range s.Masters {
-		addrs = append(addrs, hostPort(host, config.DefaultMasterGRPCPort))
-	}
-	return addrs
-}
-
-func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
-
-// Bundle is all that one host needs. It has private keys, but neither the CA's key nor a token.
-type Bundle struct {
-	Shared
-	Host   string    `json:"host"`
-	Issued time.Time `json:"issued"`
-	// Files holds the text of the credentialFiles.
-	Files map[string]string `json:"files,omitempty"`
-}
-
-func tlsDir(role tlsconf.Role) string { return string(role) + "-tls" }
-
-// credentialFiles lists what a bundle may have for a daemon, relative to the configuration directory.
-func credentialFiles(role tlsconf.Role) (names []string) {
-	files := []string{ca.BundleFile, tlsconf.RevokedFile, ca.NodeKeyFile, ca.NodeCertFile, ca.GossipKeyFile}
-	for _, name := range files {
-		names = append(names, tlsDir(role)+"/"+name)
-	}
-	if role == tlsconf.RoleMaster {
-		names = append(names, sparkSecretFile, secretsKeyFile)
-	}
-	return names
-}
+const maxBundleBytes = 1 << 20
 
 // ReadBundle reads the bundle at path, or from stdin if path is "-". It refuses a file that others can read,
 // or that a stranger may have planted.
-func ReadBundle(path string, stdin io.Reader) (*Bundle, error) {
+func ReadBundle(path string, stdin io.Reader) (*bundle.Bundle, error) {
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
@@ -101,7 +31,7 @@ func ReadBundle(path string, stdin io.Reader) (*Bundle, error) {
 		}
 		stdin = f
 	}
-	var b Bundle
+	var b bundle.Bundle
 	data, err := io.ReadAll(io.LimitReader(stdin, maxBundleBytes))
 	if err = errors.Join(err, statefile.Unmarshal(data, &b)); err != nil {
 		return nil, fmt.Errorf("%w: %s is not a bundle of this version (%w): "+

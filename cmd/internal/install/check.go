@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/cgroup"
 	"github.com/hearthd/hearth/internal/datadir"
@@ -108,9 +109,9 @@ func tryListen(ctx context.Context, network, host string, port int) (err error) 
 	var lc net.ListenConfig
 	var socket io.Closer
 	if network == "udp" {
-		socket, err = lc.ListenPacket(ctx, network, hostPort(host, port))
+		socket, err = lc.ListenPacket(ctx, network, bundle.HostPort(host, port))
 	} else {
-		socket, err = lc.Listen(ctx, network, hostPort(host, port))
+		socket, err = lc.Listen(ctx, network, bundle.HostPort(host, port))
 	}
 	if err != nil {
 		return err
@@ -177,7 +178,7 @@ func (in *installer) checkPorts(ctx context.Context, role tlsconf.Role) {
 
 // credential returns a file of the first daemon's TLS directory, as it will be after this run.
 func (in *installer) credential(base string) []byte {
-	name := tlsDir(in.roles[0]) + "/" + base
+	name := bundle.TLSDir(in.roles[0]) + "/" + base
 	if i := slices.IndexFunc(in.files, func(f file) bool { return f.name == name && f.action != edited }); i >= 0 {
 		return []byte(in.files[i].text)
 	}
@@ -191,7 +192,8 @@ func (in *installer) checkClock(ctx context.Context) {
 	cert, err := x509.ParseCertificate(cmp.Or(block, &pem.Block{}).Bytes)
 	switch now := time.Now().UTC(); {
 	case err != nil:
-		in.fail("files", "%s has no valid certificate: install this host's bundle", in.Layout.path(tlsDir(in.roles[0])))
+		in.fail("files", "%s has no valid certificate: install this host's bundle",
+			in.Layout.path(bundle.TLSDir(in.roles[0])))
 		return
 	case now.Before(cert.NotBefore):
 		in.fail("clock", "it is %s here, but the bundle is from %s: %s",
@@ -205,7 +207,7 @@ func (in *installer) checkClock(ctx context.Context) {
 	}
 	for _, host := range in.otherMasters() {
 		// The master may not be installed yet.
-		header, _ := in.get(ctx, hostPort(host, config.DefaultMasterHTTPPort), "/healthz")
+		header, _ := in.get(ctx, bundle.HostPort(host, config.DefaultMasterHTTPPort), "/healthz")
 		if theirs, err := http.ParseTime(header.Get("Date")); err == nil {
 			if skew := time.Since(theirs).Abs(); skew > maxSkew {
 				in.warn("clock", "differs by %s from %s: %s", skew.Round(time.Second), host, fixTheClock)

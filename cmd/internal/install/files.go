@@ -16,6 +16,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
@@ -50,7 +51,7 @@ type file struct {
 
 // isSharedKey reports whether a file is a key that all hosts or users have, and that renewing does not change.
 func isSharedKey(name string) bool {
-	return name == sparkSecretFile || filepath.Base(name) == ca.GossipKeyFile
+	return name == bundle.SparkSecretFile || filepath.Base(name) == ca.GossipKeyFile
 }
 
 // backupName is different for each key, so that a second mistake does not overwrite the first backup.
@@ -69,7 +70,7 @@ func hasKeys(text, current string) bool {
 func (f file) isConfig() bool { return filepath.Ext(f.name) == ".hcl" }
 
 // readAtStart reports whether a daemon must restart to get a change. Daemons reload their other files.
-func (f file) readAtStart() bool { return f.isConfig() || f.name == sparkSecretFile }
+func (f file) readAtStart() bool { return f.isConfig() || f.name == bundle.SparkSecretFile }
 
 // withoutMasters removes the settings of configTemplate that only serve to join a cluster.
 func withoutMasters(text string) string {
@@ -92,11 +93,12 @@ func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(
 // plan decides what to do with each file, and loads the resulting settings.
 func (in *installer) plan(ctx context.Context) (err error) {
 	values := configValues{
-		Bundle: in.Bundle, Bind: in.checkAddress(ctx), WorkDir: in.Layout.dataPrefix + "work", ConnectPort: connectPort,
-		Root: in.Layout.root(), HasMaster: in.runs(tlsconf.RoleMaster), Proxy: in.proxy,
+		Bundle: in.Bundle, Bind: in.checkAddress(ctx), WorkDir: in.Layout.dataPrefix + "work",
+		ConnectPort: bundle.ConnectPort,
+		Root:        in.Layout.root(), HasMaster: in.runs(tlsconf.RoleMaster), Proxy: in.proxy,
 	}
 	if name := in.Bundle.DNSName; name != "" {
-		values.PublicURL = "https://" + hostPort(name, config.DefaultMasterHTTPPort)
+		values.PublicURL = "https://" + bundle.HostPort(name, config.DefaultMasterHTTPPort)
 	}
 	if in.runs(tlsconf.RoleWorker) {
 		in.SparkHomes, err = in.findSpark()
@@ -106,7 +108,7 @@ func (in *installer) plan(ctx context.Context) (err error) {
 		values.SparkHomes, values.UV = in.SparkHomes, in.findUV(ctx)
 	}
 	for _, role := range in.roles {
-		for _, name := range credentialFiles(role) {
+		for _, name := range bundle.CredentialFiles(role) {
 			if text, ok := in.Bundle.Files[name]; ok && in.planFile(role, name, text).action == conflict {
 				in.fail("files", "%s was changed by hand, and the bundle has another version: "+
 					"move it aside, or make the change in the cluster's directory and run hearth cluster renew",
@@ -134,7 +136,7 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 		in.fail("files", "%v", err)
 	case string(current) == text:
 		f.action = unchanged
-	case name == secretsKeyFile && digest(text) != written && !hasKeys(text, string(current)):
+	case name == bundle.SecretsKeyFile && digest(text) != written && !hasKeys(text, string(current)):
 		in.fail("files", "the bundle lacks a key that may encrypt users' secrets: "+
 			"add the lines of %s to %s in the cluster's directory, and run hearth cluster renew; "+
 			"or, if hearth operator secrets rekey has succeeded, delete the old lines on this host",
@@ -147,7 +149,7 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 		}
 	case digest(text) == written && !in.awaitsMerge(f):
 		f.action = edited
-	case name == secretsKeyFile: // the last step of a rotation removes lines, and the bundle has the others
+	case name == bundle.SecretsKeyFile: // the last step of a rotation removes lines, and the bundle has the others
 		f.action = replace
 	default:
 		f.action = conflict
@@ -163,7 +165,7 @@ func (in *installer) awaitsMerge(f file) bool {
 
 // configValues is the input of configTemplate.
 type configValues struct {
-	*Bundle
+	*bundle.Bundle
 	Role                                  tlsconf.Role
 	Bind, DataDir, WorkDir, PublicURL, UV string
 	ConnectPort                           int
@@ -244,7 +246,7 @@ func (in *installer) reportFiles() {
 func (in *installer) makeDirs() error {
 	l := in.Layout
 	for _, role := range in.roles {
-		for _, dir := range []string{l.configDir, l.path(tlsDir(role))} {
+		for _, dir := range []string{l.configDir, l.path(bundle.TLSDir(role))} {
 			err := datadir.Prepare(dir)
 			if account := l.account(role); err == nil && account != nil {
 				err = errors.Join(os.Chown(dir, 0, int(account.Gid)), os.Chmod(dir, 0o750))

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/safetext"
@@ -26,7 +27,7 @@ const recordFile = "installed.json"
 
 // Options configures Run. Bundle, Bind and SparkHomes default to those of the previous run.
 type Options struct {
-	Bundle     *Bundle
+	Bundle     *bundle.Bundle
 	Bind       string
 	SparkHomes []string
 	DryRun     bool // change nothing
@@ -40,7 +41,7 @@ type Options struct {
 
 // record is what a host remembers between runs. It has no keys or tokens.
 type record struct {
-	Bundle     Bundle        `json:"bundle"` // without Files
+	Bundle     bundle.Bundle `json:"bundle"` // without Files
 	Bind       string        `json:"bind,omitempty"`
 	SparkHomes []string      `json:"spark_homes,omitempty"`
 	Proxy      *config.Proxy `json:"proxy,omitempty"` // nil if there has never been one
@@ -133,7 +134,7 @@ func (in *installer) resume() error {
 		return fmt.Errorf("this host belongs to another cluster, named %s: %s", old.Name, in.startOver())
 	case b.Host != old.Host:
 		return fmt.Errorf("this host is installed as %s, but the bundle is for %s: use %s.bundle",
-			old.Host, b.Host, fileName(old.Host))
+			old.Host, b.Host, bundle.FileName(old.Host))
 	case b.Issued.Before(old.Issued):
 		return fmt.Errorf("this host has a newer bundle, from %s: use that, or run hearth cluster renew",
 			old.Issued.Format(time.RFC3339))

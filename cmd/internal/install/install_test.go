@@ -19,6 +19,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/secretkeys"
@@ -46,16 +47,18 @@ func write(path, text string) {
 	check(os.WriteFile(path, []byte(text), 0o700))
 }
 
-func newCluster(t *testing.T, hosts ...string) *Cluster {
-	return must(Init(filepath.Join(t.TempDir(), "prod"), Spec{Hosts: hosts, Operator: "ann", DNSName: "localhost"}))
+func newCluster(t *testing.T, hosts ...string) *bundle.Cluster {
+	return must(bundle.Init(filepath.Join(t.TempDir(), "prod"), bundle.Spec{Hosts: hosts, Operator: "ann", DNSName: "localhost"}))
 }
 
-func bundleOf(c *Cluster, host string) *Bundle { return must(ReadBundle(c.BundlePath(host), nil)) }
+func bundleOf(c *bundle.Cluster, host string) *bundle.Bundle {
+	return must(ReadBundle(c.BundlePath(host), nil))
+}
 
 // host is a machine without root, whose Spark and Java are fakes.
 type host struct {
 	Options
-	cluster  *Cluster
+	cluster  *bundle.Cluster
 	software string
 }
 
@@ -109,10 +112,10 @@ func (h *host) wantNoChange(t *testing.T, want string) {
 
 func TestInit_BundlesHoldOnlyTheirOwnKeys(t *testing.T) {
 	c := newCluster(t, masterHost, workerHost)
-	line := func(name string, n int) string { return strings.Split(read(c.path(name)), "\n")[n] }
+	line := func(name string, n int) string { return strings.Split(read(filepath.Join(c.Dir(), name)), "\n")[n] }
 	for secret, onMaster := range map[string]bool{
-		line("ca/"+ca.KeyFile, 1): false,
-		line(secretsKeyFile, 0):   true, line(sparkSecretFile, 0): true, "master-tls": true,
+		line("ca/"+ca.KeyFile, 1):      false,
+		line(bundle.SecretsKeyFile, 0): true, line(bundle.SparkSecretFile, 0): true, "master-tls": true,
 	} {
 		for host, want := range map[string]bool{masterHost: onMaster, workerHost: false} {
 			if got := strings.Contains(read(c.BundlePath(host)), secret); got != want {
@@ -159,7 +162,7 @@ func TestRun_TurnsEverythingOn(t *testing.T) {
 func TestRun_TakesPythonIndexFromBundle(t *testing.T) {
 	h := newHost(t)
 	write(h.software+"/uv", "#!/bin/sh")
-	h.cluster = must(Init(t.TempDir()+"/prod", Spec{Hosts: []string{masterHost}, Operator: "ann", PythonIndex: h.software}))
+	h.cluster = must(bundle.Init(t.TempDir()+"/prod", bundle.Spec{Hosts: []string{masterHost}, Operator: "ann", PythonIndex: h.software}))
 	h.Bundle = bundleOf(h.cluster, masterHost)
 	h.run(t, "WARN +uv +jobs can read no wheel in "+h.software+succeeds)
 	write(h.software+"/a.whl", "")
@@ -184,11 +187,11 @@ func TestRun_KeepsEdits(t *testing.T) {
 	path, revoked := h.Layout.path("worker.hcl"), "worker-tls/"+tlsconf.RevokedFile
 	mine := strings.Replace(read(path), "# cores", "cores", 1)
 	write(path, mine)
-	must(must(ca.Open(h.cluster.path(caDir))).Revoke("worker/" + workerHost))
-	write(h.Layout.path(revoked), read(h.cluster.path(caDir, tlsconf.RevokedFile)))
+	must(must(ca.Open(filepath.Join(h.cluster.Dir(), bundle.CADir))).Revoke("worker/" + workerHost))
+	write(h.Layout.path(revoked), read(filepath.Join(h.cluster.Dir(), bundle.CADir, tlsconf.RevokedFile)))
 	h.wantNoChange(t, "keep .*revoked.pem.*keep .*worker.hcl.*hearth worker restart"+succeeds)
 
-	must(secretkeys.AddKey(h.cluster.path(secretsKeyFile)))
+	must(secretkeys.AddKey(filepath.Join(h.cluster.Dir(), bundle.SecretsKeyFile)))
 	h.renew()
 	write(h.software+"/uv", "#!/bin/sh")
 	h.run(t, "merge .*worker.hcl.new"+succeeds)
@@ -235,10 +238,10 @@ func TestRun_AppliesFilesOfEarlierRun(t *testing.T) {
 func TestRun_RotatesSecretsKeyTwice(t *testing.T) {
 	h := newHost(t)
 	for range 2 {
-		must(secretkeys.AddKey(h.cluster.path(secretsKeyFile)))
+		must(secretkeys.AddKey(filepath.Join(h.cluster.Dir(), bundle.SecretsKeyFile)))
 		h.renew()
 		h.run(t, "write .*secrets.key"+succeeds)
-		path := h.Layout.path(secretsKeyFile)
+		path := h.Layout.path(bundle.SecretsKeyFile)
 		write(path, strings.SplitAfter(read(path), "\n")[0])
 	}
 }
@@ -246,13 +249,13 @@ func TestRun_RotatesSecretsKeyTwice(t *testing.T) {
 func TestRun_KeepsReplacedKeys(t *testing.T) {
 	h := newHost(t)
 	h.run(t, succeeds)
-	for inDir, onHost := range map[string]string{sparkSecretFile: sparkSecretFile, "ca/" + ca.GossipKeyFile: "master-tls/" + ca.GossipKeyFile} {
+	for inDir, onHost := range map[string]string{bundle.SparkSecretFile: bundle.SparkSecretFile, "ca/" + ca.GossipKeyFile: "master-tls/" + ca.GossipKeyFile} {
 		var want, got []string
 		for range 2 {
 			want = append(want, read(h.Layout.path(onHost)))
 			key := make([]byte, 32)
 			must(rand.Read(key))
-			write(h.cluster.path(inDir), base64.StdEncoding.EncodeToString(key)+"\n")
+			write(filepath.Join(h.cluster.Dir(), inDir), base64.StdEncoding.EncodeToString(key)+"\n")
 			h.renew()
 			h.run(t, "WARN +files +the bundle changes the key in [^\n]*"+onHost+succeeds)
 		}
@@ -324,15 +327,15 @@ func TestRun_RefusalChangesNothing(t *testing.T) {
 		},
 		"revoked certificate .* valid again": func(t *testing.T, h *host) {
 			for _, name := range []string{workerHost, masterHost} { // a list may grow
-				must(must(ca.Open(h.cluster.path(caDir))).Revoke("worker/" + name))
+				must(must(ca.Open(filepath.Join(h.cluster.Dir(), bundle.CADir))).Revoke("worker/" + name))
 				h.renew()
 				h.run(t, succeeds)
 			}
-			check(os.Remove(h.cluster.path(caDir, tlsconf.RevokedFile))) // as in an older backup
+			check(os.Remove(filepath.Join(h.cluster.Dir(), bundle.CADir, tlsconf.RevokedFile))) // as in an older backup
 			h.renew()
 		},
 		"lacks a key.*if hearth operator secrets rekey": func(t *testing.T, h *host) { // only an older key
-			path := h.cluster.path(secretsKeyFile)
+			path := filepath.Join(h.cluster.Dir(), bundle.SecretsKeyFile)
 			must(secretkeys.AddKey(path))
 			h.renew()
 			h.run(t, succeeds)
@@ -341,8 +344,8 @@ func TestRun_RefusalChangesNothing(t *testing.T) {
 		},
 		"lacks a key": func(t *testing.T, h *host) {
 			h.run(t, succeeds)
-			check(os.Remove(h.cluster.path(secretsKeyFile)))
-			must(secretkeys.AddKey(h.cluster.path(secretsKeyFile)))
+			check(os.Remove(filepath.Join(h.cluster.Dir(), bundle.SecretsKeyFile)))
+			must(secretkeys.AddKey(filepath.Join(h.cluster.Dir(), bundle.SecretsKeyFile)))
 			h.renew()
 		},
 	} {

@@ -3,11 +3,13 @@ package install
 import (
 	"crypto/x509"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/security/ca"
 )
 
@@ -16,12 +18,12 @@ func TestRemove_LeavesNoTraceInBundles(t *testing.T) {
 	h := newHost(t)
 	must(h.cluster.Add([]string{second, third}, true))
 	check(h.cluster.Renew()) // the host now has several certificates for each role
-	authority := must(ca.Open(h.cluster.path(caDir)))
+	authority := must(ca.Open(filepath.Join(h.cluster.Dir(), bundle.CADir)))
 	issued := append(must(authority.Find("master/"+third)), must(authority.Find("worker/"+third))...)
 	for range 2 {
-		check(must(Open(h.cluster.dir)).Remove(third))
+		check(must(bundle.Open(h.cluster.Dir())).Remove(third))
 	}
-	h.cluster = must(Open(h.cluster.dir))
+	h.cluster = must(bundle.Open(h.cluster.Dir()))
 	h.renew()
 	h.run(t, succeeds)
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
@@ -13,18 +14,19 @@ import (
 // checkRevocations refuses a bundle that would make a revoked certificate valid again. A backup or a second
 // copy of the cluster's directory issues such bundles.
 func (in *installer) checkRevocations(role tlsconf.Role) {
-	name := tlsDir(role) + "/" + tlsconf.RevokedFile
+	name := bundle.TLSDir(role) + "/" + tlsconf.RevokedFile
 	if !slices.ContainsFunc(in.files, func(f file) bool { return f.name == name && f.action == replace }) {
 		return
 	}
 	current, _ := os.ReadFile(in.Layout.path(name)) // planFile has reported an error
-	trusted := parsePEM(in.Bundle.Files[tlsDir(role)+"/"+ca.BundleFile], x509.ParseCertificate)
+	trusted := parsePEM(in.Bundle.Files[bundle.TLSDir(role)+"/"+ca.BundleFile], x509.ParseCertificate)
 	kept := revokedSerials(in.Bundle.Files[name], trusted)
 	for serial := range revokedSerials(string(current), trusted) {
 		if !kept[serial] {
 			in.fail("files", "the bundle would make the revoked certificate %s valid again: "+
 				"copy %s to %s/ in the cluster's directory, "+
-				"repeat any newer revocations, and run hearth cluster renew", serial, in.Layout.path(name), caDir)
+				"repeat any newer revocations, and run hearth cluster renew",
+				serial, in.Layout.path(name), bundle.CADir)
 			return
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
@@ -222,7 +223,7 @@ func (in *installer) detach(ctx context.Context, self string, role tlsconf.Role)
 func (in *installer) awaitCluster(ctx context.Context) error {
 	missing := slices.DeleteFunc(in.otherMasters(), func(host string) bool {
 		dialer := net.Dialer{Timeout: probeTimeout}
-		conn, err := dialer.DialContext(ctx, "tcp", hostPort(host, config.DefaultMasterGRPCPort))
+		conn, err := dialer.DialContext(ctx, "tcp", bundle.HostPort(host, config.DefaultMasterGRPCPort))
 		return err == nil && conn.Close() == nil
 	})
 	rejected := sync.OnceValue(func() bool { return in.rejectedByMasters(ctx, missing) })
@@ -268,7 +269,7 @@ func (in *installer) rejectedByMasters(ctx context.Context, missing []string) bo
 	defer cancel()
 	running := slices.DeleteFunc(in.otherMasters(), func(host string) bool { return slices.Contains(missing, host) })
 	for _, host := range running {
-		if !tlsconf.Rejects(ctx, source.Client(), hostPort(host, config.DefaultMasterGRPCPort)) {
+		if !tlsconf.Rejects(ctx, source.Client(), bundle.HostPort(host, config.DefaultMasterGRPCPort)) {
 			return false
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/security/ca"
@@ -21,7 +22,7 @@ import (
 func runningHost(t *testing.T, unready string) (*host, int) {
 	h := newHost(t)
 	h.run(t, succeeds)
-	dir := h.Layout.path(tlsDir(tlsconf.RoleMaster))
+	dir := h.Layout.path(bundle.TLSDir(tlsconf.RoleMaster))
 	cert := must(tls.LoadX509KeyPair(filepath.Join(dir, ca.NodeCertFile), filepath.Join(dir, ca.NodeKeyFile)))
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if unready != "" {
@@ -38,7 +39,7 @@ func runningHost(t *testing.T, unready string) (*host, int) {
 	started := time.Now().Add(-time.Minute)
 	for _, role := range h.Bundle.Roles(masterHost) {
 		write(h.Layout.endpointsFile(role), endpoints)
-		for _, path := range []string{h.Layout.endpointsFile(role), h.Layout.configFile(role), h.Layout.path(sparkSecretFile)} {
+		for _, path := range []string{h.Layout.endpointsFile(role), h.Layout.configFile(role), h.Layout.path(bundle.SparkSecretFile)} {
 			check(os.Chtimes(path, time.Time{}, started))
 		}
 	}
@@ -79,8 +80,8 @@ func TestRun_SecretCopiedByHandNeedsRestart(t *testing.T) {
 	h, _ := runningHost(t, "")
 	h.install(t, "master +is running")
 	const secret = "another secret of the length that Spark's secrets have"
-	write(h.cluster.path(sparkSecretFile), secret)
-	write(h.Layout.path(sparkSecretFile), secret)
+	write(filepath.Join(h.cluster.Dir(), bundle.SparkSecretFile), secret)
+	write(h.Layout.path(bundle.SparkSecretFile), secret)
 	h.install(t, "master +has new settings")
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/config"
@@ -41,7 +42,7 @@ archive.`,
 }
 
 func newClusterInit(s cmdutil.Streams) *cobra.Command {
-	var spec install.Spec
+	var spec bundle.Spec
 	cmd := &cobra.Command{
 		Use:   "init DIR HOST...",
 		Short: "Create a CA and a bundle for each host",
@@ -59,7 +60,7 @@ a worker, and the first three also run a master.`,
 					"such as prod, and the hosts follow it")
 			}
 			spec.Hosts, spec.Operator = args[1:], cmp.Or(spec.Operator, operatorName())
-			c, err := install.Init(args[0], spec)
+			c, err := bundle.Init(args[0], spec)
 			if err != nil {
 				return err
 			}
@@ -90,7 +91,7 @@ func operatorName() string {
 	return "admin"
 }
 
-func printBundles(s cmdutil.Streams, c *install.Cluster, hosts []string) error {
+func printBundles(s cmdutil.Streams, c *bundle.Cluster, hosts []string) error {
 	t := cmdutil.NewTable(s.Out, "HOST", "RUNS", "BUNDLE")
 	for _, host := range hosts {
 		t.Row(host, strings.Trim(fmt.Sprint(c.Roles(host)), "[]"), c.BundlePath(host))
@@ -112,7 +113,7 @@ them all. Keep the number of masters odd.`,
 		Example: "  hearth cluster add prod 10.0.0.4 10.0.0.5",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
-			c, err := install.Open(args[0])
+			c, err := bundle.Open(args[0])
 			if err != nil {
 				return err
 			}
@@ -138,7 +139,7 @@ and keys. Daemons load the certificates of an installed bundle without a restart
 		Example: "  hearth cluster renew prod",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := install.Open(args[0])
+			c, err := bundle.Open(args[0])
 			if err != nil {
 				return err
 			}

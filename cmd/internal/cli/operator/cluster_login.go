@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd/acl"
@@ -45,7 +45,7 @@ func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clu
 	if err != nil {
 		return err
 	}
-	cluster, err := install.Open(clusterDir)
+	cluster, err := bundle.Open(clusterDir)
 	if err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
 )
@@ -45,11 +45,11 @@ pass it.`,
 		if err != nil {
 			return err
 		}
-		r.dir, err = install.Open(args[0])
+		r.dir, err = bundle.Open(args[0])
 		if err != nil {
 			return err
 		}
-		r.host = install.CanonicalHost(args[1])
+		r.host = bundle.CanonicalHost(args[1])
 		if err := r.checkHost(s); err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ type hostRemoval struct {
 	flags    cmdutil.ClusterFlags
 	progress io.Writer
 	session  *cmdutil.Session
-	dir      *install.Cluster
+	dir      *bundle.Cluster
 	host     string
 	terms    model.DrainTerms
 }
@@ -153,7 +153,7 @@ func (r *hostRemoval) run(s cmdutil.Streams, yes bool) error {
 // hostOf returns the host of a daemon's address, as the cluster's directory spells it.
 func hostOf(addr string) string {
 	host, _, _ := net.SplitHostPort(addr) // "" matches no host
-	return install.CanonicalHost(host)
+	return bundle.CanonicalHost(host)
 }
 
 // findDaemons returns the host's masters and active workers, or an error if the cluster cannot spare it.

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
+	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/safetext"
@@ -115,7 +115,7 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 		}
 		return f.logIn(ctx, s, dir, l)
 	}
-	if _, err := install.Open(args[0]); err == nil {
+	if _, err := bundle.Open(args[0]); err == nil {
 		return cmdutil.Usagef("login: %s is a cluster's directory: run hearth cluster login %[1]s", args[0])
 	}
 	file, err := loginfile.Read(args[0])

@@ -1,4 +1,4 @@
-package install
+package bundle
 
 import (
 	"errors"
@@ -51,13 +51,13 @@ func (c *Cluster) Remove(host string) error {
 
 // identitiesOf opens the CA, and returns each ROLE/NAME of a host that has unexpired certificates.
 func (c *Cluster) identitiesOf(host string) (*ca.Authority, []string, error) {
-	authority, err := ca.Open(c.path(caDir))
+	authority, err := ca.Open(c.path(CADir))
 	if err != nil {
 		return nil, nil, err
 	}
 	var identities []string
 	for _, role := range []tlsconf.Role{tlsconf.RoleMaster, tlsconf.RoleWorker} {
-		identity := string(role) + "/" + fileName(host)
+		identity := string(role) + "/" + FileName(host)
 		if _, err := authority.Find(identity); err == nil {
 			identities = append(identities, identity)
 		} else if !errors.Is(err, ca.ErrUnknownCertificate) {

@@ -1,4 +1,4 @@
-package install
+package bundle
 
 import (
 	"cmp"
@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
@@ -27,10 +26,10 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
-const (
-	clusterFile = "cluster.json"
-	caDir       = "ca"
-)
+const clusterFile = "cluster.json"
+
+// CADir is the subdirectory of a Cluster that has the CA.
+const CADir = "ca"
 
 // Cluster is a cluster's directory on the operator's machine.
 type Cluster struct {
@@ -88,13 +87,13 @@ func Init(dir string, spec Spec) (*Cluster, error) {
 }
 
 func (c *Cluster) create() error {
-	if _, err := ca.Init(c.path(caDir), c.Name, ca.DefaultCALifetime); err != nil {
+	if _, err := ca.Init(c.path(CADir), c.Name, ca.DefaultCALifetime); err != nil {
 		return err
 	}
-	if _, err := secretkeys.AddKey(c.path(secretsKeyFile)); err != nil {
+	if _, err := secretkeys.AddKey(c.path(SecretsKeyFile)); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{sparkSecretFile: rand.Text() + rand.Text(), ".gitignore": "*"} {
+	for name, text := range map[string]string{SparkSecretFile: rand.Text() + rand.Text(), ".gitignore": "*"} {
 		if err := atomicfile.Write(c.path(name), []byte(text+"\n"), datadir.FileMode); err != nil {
 			return err
 		}
@@ -122,15 +121,16 @@ func Open(dir string) (*Cluster, error) {
 func (c *Cluster) Hosts() []string { return slices.Concat(c.Masters, c.Workers) }
 
 // BundlePath returns the path of a host's bundle.
-func (c *Cluster) BundlePath(host string) string { return c.path(fileName(host) + ".bundle") }
+func (c *Cluster) BundlePath(host string) string { return c.path(FileName(host) + ".bundle") }
 
 // Dir returns the path of the directory.
 func (c *Cluster) Dir() string { return c.dir }
 
 func (c *Cluster) path(names ...string) string { return filepath.Join(c.dir, filepath.Join(names...)) }
 
-// fileName avoids the colons of an IPv6 address, which neither scp nor a certificate's name allows.
-func fileName(host string) string { return strings.Trim(strings.ReplaceAll(host, ":", "-"), "-") }
+// FileName returns a host's name in files and certificates. It avoids the colons of an IPv6 address,
+// which neither scp nor a certificate's name allows.
+func FileName(host string) string { return strings.Trim(strings.ReplaceAll(host, ":", "-"), "-") }
 
 // Add adds hosts, and returns those that have a new bundle. Every bundle lists the masters, so a new
 // master renews them all. A worker's host can become a master's.
@@ -186,7 +186,7 @@ func (c *Cluster) issue(hosts []string) error {
 		return fmt.Errorf("%w: --python-index must be an absolute path, or an HTTP(S) URL without credentials",
 			model.ErrInvalid)
 	}
-	authority, err := ca.Open(c.path(caDir))
+	authority, err := ca.Open(c.path(CADir))
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,11 @@ func (c *Cluster) issue(hosts []string) error {
 			return err
 		}
 	}
-	return localcluster.WriteJSON(c.path(clusterFile), c)
+	data, err := json.MarshalIndent(c, "", "  ")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(c.path(clusterFile), append(data, '\n'), datadir.FileMode)
 }
 
 func (c *Cluster) bundle(authority *ca.Authority, host string) (Bundle, error) {
@@ -213,16 +217,16 @@ func (c *Cluster) bundle(authority *ca.Authority, host string) (Bundle, error) {
 	}
 	defer func() { _ = os.RemoveAll(temp) }()
 	for _, role := range c.Roles(host) {
-		req := ca.Request{Role: role, Name: fileName(host), SANs: []string{host}, Lifetime: ca.DefaultLifetime}
+		req := ca.Request{Role: role, Name: FileName(host), SANs: []string{host}, Lifetime: ca.DefaultLifetime}
 		if role == tlsconf.RoleMaster && c.DNSName != "" {
 			req.SANs = append(req.SANs, c.DNSName)
 		}
-		if _, err := authority.Issue(filepath.Join(temp, tlsDir(role)), req); err != nil {
+		if _, err := authority.Issue(filepath.Join(temp, TLSDir(role)), req); err != nil {
 			return b, err
 		}
-		for _, name := range credentialFiles(role) {
+		for _, name := range CredentialFiles(role) {
 			path := c.path(name)
-			if filepath.Dir(name) == tlsDir(role) {
+			if filepath.Dir(name) == TLSDir(role) {
 				path = filepath.Join(temp, name)
 			}
 			b.Files[name], err = readCredential(path)
@@ -249,19 +253,19 @@ func (c *Cluster) Login() (f loginfile.File, err error) {
 	name := cmp.Or(c.DNSName, c.Masters[0])
 	f = loginfile.File{
 		User: c.Operator, Role: model.RoleOperator, Masters: c.grpcAddrs(),
-		Connect: hostPort(name, connectPort), Web: "https://" + hostPort(name, config.DefaultMasterHTTPPort),
+		Connect: HostPort(name, ConnectPort), Web: "https://" + HostPort(name, config.DefaultMasterHTTPPort),
 	}
-	f.CA, err = readCredential(c.path(caDir, ca.BundleFile))
+	f.CA, err = readCredential(c.path(CADir, ca.BundleFile))
 	if err != nil {
 		return f, err
 	}
-	f.Revoked, err = readCredential(c.path(caDir, tlsconf.RevokedFile))
+	f.Revoked, err = readCredential(c.path(CADir, tlsconf.RevokedFile))
 	return f, err
 }
 
 // WithAdminCertificate calls use with a temporary directory whose certificate may create tokens.
 func (c *Cluster) WithAdminCertificate(use func(tlsDir string) error) error {
-	authority, err := ca.Open(c.path(caDir))
+	authority, err := ca.Open(c.path(CADir))
 	if err != nil {
 		return err
 	}
@@ -274,7 +278,7 @@ func (c *Cluster) WithAdminCertificate(use func(tlsDir string) error) error {
 	req := ca.Request{
 		Role: tlsconf.RoleMaster, Name: "cluster-login", SANs: []string{"login.invalid"}, Lifetime: time.Hour,
 	}
-	dir := filepath.Join(temp, tlsDir(req.Role))
+	dir := filepath.Join(temp, TLSDir(req.Role))
 	if _, err := authority.Issue(dir, req); err != nil {
 		return err
 	}
