@@ -56,3 +56,6 @@ func TokensByUser(tokens []TokenView) (users [][]TokenView) {
 	}
 	return users
 }
+
+// FirstTokenUser is the principal of the initial operator token.
+const FirstTokenUser = "first-operator"

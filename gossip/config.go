@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/hearthd/hearth/gossip/keyfile"
 	"github.com/hearthd/hearth/security/limit"
 )
 
@@ -65,8 +66,6 @@ const (
 	MaxSeeds = 64
 	// MaxAddrsPerSeed bounds the addresses tried per host name.
 	MaxAddrsPerSeed = 16
-	// MaxKeys bounds the keyring.
-	MaxKeys = 8
 )
 
 // smallPool is the size above which periodic actions slow down. See [Gossip.Pace].
@@ -132,8 +131,8 @@ func (c Config) Validate() error {
 	for _, seed := range c.Join {
 		fail("join", checkHostPort(seed))
 	}
-	if len(c.Keys) > MaxKeys {
-		fail("keys", fmt.Errorf("%d keys, limit %d", len(c.Keys), MaxKeys))
+	if len(c.Keys) > keyfile.MaxKeys {
+		fail("keys", fmt.Errorf("%d keys, limit %d", len(c.Keys), keyfile.MaxKeys))
 	}
 	for i, key := range c.Keys {
 		if err := memberlist.ValidateKey(key); err != nil {

@@ -1,13 +1,10 @@
 package gossip
 
 import (
-	"bytes"
-	"encoding/base64"
-	"errors"
 	"fmt"
 	"os"
 
-	"github.com/hashicorp/memberlist"
+	"github.com/hearthd/hearth/gossip/keyfile"
 )
 
 // maxKeyFileBytes is the size limit of a key file.
@@ -32,33 +29,9 @@ func ReadKeyFile(path string) ([][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read gossip keys: %w", err)
 	}
-	keys, err := ParseKeys(text)
+	keys, err := keyfile.Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("read gossip keys: %s: %w", path, err)
-	}
-	return keys, nil
-}
-
-// ParseKeys parses the content of a key file. Errors never include key material.
-func ParseKeys(text []byte) ([][]byte, error) {
-	var keys [][]byte
-	for i, line := range bytes.Split(text, []byte("\n")) {
-		line = bytes.TrimSpace(line)
-		if len(line) == 0 || line[0] == '#' {
-			continue
-		}
-		key, err := base64.StdEncoding.DecodeString(string(line))
-		if err != nil || memberlist.ValidateKey(key) != nil {
-			return nil, fmt.Errorf("line %d: must be 16, 24 or 32 bytes in base64; "+
-				"create one with hearth operator gossip keys generate", i+1)
-		}
-		keys = append(keys, key)
-		if len(keys) > MaxKeys {
-			return nil, fmt.Errorf("must hold at most %d keys", MaxKeys)
-		}
-	}
-	if len(keys) == 0 {
-		return nil, errors.New("must hold at least one key")
 	}
 	return keys, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/hearthd/hearth/gossip/keyfile"
 	"github.com/hearthd/hearth/internal/statefile"
 )
 
@@ -49,7 +50,8 @@ func openRing(path string, configured [][]byte) ([][]byte, error) {
 	}
 	ring := slices.Clone(configured)
 	for _, key := range saved.Keys {
-		if len(ring) < MaxKeys && !slices.ContainsFunc(ring, func(k []byte) bool { return bytes.Equal(k, key) }) {
+		known := slices.ContainsFunc(ring, func(k []byte) bool { return bytes.Equal(k, key) })
+		if len(ring) < keyfile.MaxKeys && !known {
 			ring = append(ring, key)
 		}
 	}

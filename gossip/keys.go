@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/hearthd/hearth/gossip/keyfile"
 )
 
 // KeyIDBytes is the length of the SHA-256 prefix that identifies a key.
@@ -119,8 +121,9 @@ func (g *Gossip) InstallKey(key []byte) (KeyReport, error) {
 	defer g.keysMu.Unlock()
 	ring := g.ring.GetKeys()
 	installed := slices.ContainsFunc(ring, func(k []byte) bool { return KeyID(k) == KeyID(key) })
-	if len(ring) >= MaxKeys && !installed {
-		return KeyReport{}, fmt.Errorf("%s: there are %d keys, limit %d: remove one first", what, len(ring), MaxKeys)
+	if len(ring) >= keyfile.MaxKeys && !installed {
+		return KeyReport{}, fmt.Errorf("%s: there are %d keys, limit %d: remove one first",
+			what, len(ring), keyfile.MaxKeys)
 	}
 	return g.change(s, what, func(m *serf.KeyManager) (*serf.KeyResponse, error) {
 		return m.InstallKey(base64.StdEncoding.EncodeToString(key))

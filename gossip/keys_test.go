@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/gossip/keyfile"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
@@ -199,7 +200,7 @@ func TestReadKeyFile_Validation(t *testing.T) {
 		{"no key", "\n# none\n", 0o600, "at least one key"},
 		{"not base64", "secret!\n", 0o600, "line 1: must be 16, 24 or 32 bytes in base64"},
 		{"too short", base64.StdEncoding.EncodeToString([]byte("short")), 0o600, "line 1"},
-		{"too many", strings.Repeat(good+"\n", MaxKeys+1), 0o600, "at most 8 keys"},
+		{"too many", strings.Repeat(good+"\n", keyfile.MaxKeys+1), 0o600, "at most 8 keys"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "gossip.key")
@@ -224,8 +225,8 @@ func FuzzKeyFile(f *testing.F) {
 	f.Add([]byte(base64.StdEncoding.EncodeToString(testKey(1))))
 	f.Add([]byte("# comment\n\nAAAA\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		keys, err := ParseKeys(text)
-		if (err == nil) != (len(keys) > 0 && len(keys) <= MaxKeys) {
+		keys, err := keyfile.Parse(text)
+		if (err == nil) != (len(keys) > 0 && len(keys) <= keyfile.MaxKeys) {
 			t.Errorf("got %d keys and error %v", len(keys), err)
 		}
 	})

@@ -24,7 +24,7 @@
 //   - peer: connections to other masters and to workers
 //   - panics: turns a panic into an error
 //
-// Package recovery works without a running master: it inspects snapshots and recovers a lost quorum.
+// Two packages work without a running master: summary inspects snapshots, and recovery recovers a lost quorum.
 //
 // Writes flow in one direction: endpoint proposes a command to Raft, the FSM applies it, and
 // package watch wakes the leader loops and sessions, which reread the state. A write returns after

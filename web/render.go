@@ -139,7 +139,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"counted":   counted,
 		"amount":    amount,
 		"coretime":  coreTime,
-		"exits":     DescribeExits,
+		"exits":     api.DescribeExits,
 		"indexes":   model.FormatIndexes,
 		"jobnote":   jobNote,
 		"exitnote":  exitNote,

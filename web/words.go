@@ -47,20 +47,6 @@ func unlessRepeated(note, reason string) string {
 	return note
 }
 
-// DescribeExits formats the counts of terminated executors by cause, as in "2 failed, 11 succeeded".
-func DescribeExits(counts map[model.Cause]int) string {
-	words := map[model.Cause]string{
-		model.CauseNone: "unknown", model.CauseClean: "succeeded", model.CauseApp: "failed",
-		model.CauseStart: "failed to start", model.CauseInfra: "lost", model.CauseKill: "killed",
-		model.CausePreempted: "preempted",
-	}
-	var list []string
-	for _, cause := range slices.Sorted(maps.Keys(counts)) {
-		list = append(list, fmt.Sprintf("%d %s", counts[cause], words[cause]))
-	}
-	return strings.Join(list, ", ")
-}
-
 // wanted formats a target, to follow the number of executors. With dynamic allocation, Spark lowers the
 // target long before it releases idle executors.
 func wanted(have, target int) string {

@@ -23,9 +23,6 @@ import (
 // token, with mode 0600.
 const FirstTokenFile = "operator.token"
 
-// FirstTokenUser is the principal of the initial operator token.
-const FirstTokenUser = "first-operator"
-
 // firstTokenInterval is how often the leader checks that an operator token exists.
 const firstTokenInterval = time.Minute
 
@@ -86,7 +83,7 @@ func (f *FirstToken) create(ctx context.Context) error {
 		return fmt.Errorf("write initial operator token: %w", err)
 	}
 	hash := model.HashBearer(secret)
-	cmd := command.CreateToken(api.CreateTokenRequest{Name: FirstTokenUser, Role: model.RoleOperator, Hash: hash})
+	cmd := command.CreateToken(api.CreateTokenRequest{Name: api.FirstTokenUser, Role: model.RoleOperator, Hash: hash})
 	cmd.Principal, cmd.GetCreateToken().First = "master", true
 	err = command.Commit(ctx, f.Node, cmd)
 	if command.IsRejected(err, model.RejectTokenExists) {

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/gossip/keyfile"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -117,7 +118,7 @@ func (s *ClusterService) ChangeGossipKeys(_ context.Context, o api.GossipKeyChan
 	var err error
 	switch o.Action {
 	case api.GossipKeyInstall:
-		keys, parseErr := gossip.ParseKeys([]byte(o.Key.Reveal()))
+		keys, parseErr := keyfile.Parse([]byte(o.Key.Reveal()))
 		if parseErr != nil || len(keys) != 1 {
 			return api.GossipKeysView{}, fmt.Errorf("%w: expected one base64-encoded key", model.ErrInvalid)
 		}

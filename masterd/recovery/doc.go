@@ -1,3 +1,2 @@
-// Package recovery holds the disaster recovery tools that work without a running cluster: inspecting
-// a snapshot file, and turning the last surviving master into a new quorum. See ADR 0022.
+// Package recovery turns the last surviving master into a new quorum, without a running cluster. See ADR 0022.
 package recovery

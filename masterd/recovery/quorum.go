@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/masterd/membership"
+	"github.com/hearthd/hearth/masterd/summary"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/raftnode/store"
@@ -24,8 +25,8 @@ type Report struct {
 	Master  model.MasterID   `json:"master"`
 	Removed []model.MasterID `json:"removed"`
 	// State is what the master held before the recovery. Later writes are lost.
-	State    Summary `json:"state"`
-	NewEpoch uint64  `json:"new_epoch"`
+	State    summary.State `json:"state"`
+	NewEpoch uint64        `json:"new_epoch"`
 	// Copy is the directory that holds the previous files. It is empty after a dry run.
 	Copy string `json:"copy"`
 }
@@ -85,7 +86,7 @@ func recoverInPlace(dataDir string, now time.Time) (_ Report, err error) {
 				"recover from another master, or restore a snapshot", model.ErrRejected, id.ID())
 		}
 		cluster := id.NextEpoch(v.Cluster())
-		report.State = summarize(v)
+		report.State = summary.Of(v)
 		report.NewEpoch = cluster.Epoch
 		rollback := fsm.Rollback{Wall: now.UnixMilli()} // leases expired without a leader
 		next, err := v.Recovered(id.ID(), cluster, rollback)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/masterd/recovery"
+	"github.com/hearthd/hearth/masterd/summary"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/transport"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -155,7 +156,7 @@ func loseQuorum(t *testing.T, c *testcluster.Cluster) (survivor *testcluster.Mas
 		c.KillMaster(m)
 	}
 	time.Sleep(5*time.Second + time.Duration(c.Rand.Int63n(int64(90*time.Second))))
-	if state, err := recovery.Inspect(save(t, c, true, survivor)); err != nil || state.ActiveApps != 1 {
+	if state, err := summary.Inspect(save(t, c, true, survivor)); err != nil || state.ActiveApps != 1 {
 		t.Errorf("snapshot without a quorum: got %+v, %v", state, err)
 	}
 	c.StopMaster(survivor)

@@ -14,7 +14,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/web"
 )
 
 func newJobShow(s cmdutil.Streams) *cobra.Command {
@@ -214,7 +213,7 @@ func printExecutors(w io.Writer, v api.JobView) {
 		fieldf(w, "cores", "%d granted, %s", cores, limit)
 	}
 	field(w, "size", v.Sizing)
-	field(w, "exits", web.DescribeExits(v.EndedExecutors))
+	field(w, "exits", api.DescribeExits(v.EndedExecutors))
 	field(w, "driver addr", v.DriverAddr)
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -109,7 +108,7 @@ func ensureOperatorToken(ctx context.Context, c *cmdutil.Session, login *loginfi
 	if err := c.ReadCurrent(ctx, list); err != nil {
 		return err
 	}
-	fromDisk := func(t api.TokenView) bool { return t.Name == acl.FirstTokenUser && t.Name != login.User }
+	fromDisk := func(t api.TokenView) bool { return t.Name == api.FirstTokenUser && t.Name != login.User }
 	id := model.HashBearer(login.Token).ID()
 	own := slices.IndexFunc(tokens, func(t api.TokenView) bool { return t.ID == id && isOperator(t) && !fromDisk(t) })
 	if own >= 0 {

@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 func newClusterRemove(s cmdutil.Streams) *cobra.Command {
@@ -191,7 +191,7 @@ func (r *hostRemoval) findDaemons() (masters []model.MasterID, workers []model.W
 	// Only gossip still lists a master that autopilot has dropped, and that would rejoin.
 	for _, mb := range members {
 		inRaft := slices.ContainsFunc(status.Masters, func(m api.MasterView) bool { return string(m.ID) == mb.ID })
-		if mb.Role == string(gossip.RoleMaster) && hostOf(mb.GRPCAddr) == r.host && !inRaft {
+		if mb.Role == string(tlsconf.RoleMaster) && hostOf(mb.GRPCAddr) == r.host && !inRaft {
 			masters = append(masters, model.MasterID(mb.ID))
 		}
 	}

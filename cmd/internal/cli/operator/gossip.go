@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/gossip/keyfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/ca"
 )
@@ -109,7 +109,7 @@ func readKeyInput(s cmdutil.Streams, path string) (model.Secret, error) {
 	if err != nil {
 		return "", fmt.Errorf("read gossip key: %w", err)
 	}
-	keys, err := gossip.ParseKeys(text)
+	keys, err := keyfile.Parse(text)
 	wrongCount := err == nil && len(keys) != 1
 	switch {
 	case len(text) > maxKeyInput || wrongCount:

@@ -89,5 +89,5 @@ Writes after index %d are lost, even if they were acknowledged. Jobs and
 executors that this master does not know are killed. Writes that it had received
 take effect, even if they were not acknowledged.
 
-`, describeState(r.State), r.Master, r.NewEpoch, cmdutil.OrDash(strings.Join(removed, ", ")), r.State.Index)
+`, r.State.Describe(), r.Master, r.NewEpoch, cmdutil.OrDash(strings.Join(removed, ", ")), r.State.Index)
 }

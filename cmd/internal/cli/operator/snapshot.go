@@ -14,15 +14,15 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/safetext"
-	"github.com/hearthd/hearth/masterd/recovery"
+	"github.com/hearthd/hearth/masterd/summary"
 )
 
 // SnapshotView is the JSON output of the `hearth operator snapshot` commands.
 type SnapshotView struct {
-	Version int              `json:"version"`
-	File    string           `json:"file"`
-	Bytes   int              `json:"bytes"`
-	State   recovery.Summary `json:"state"`
+	Version int           `json:"version"`
+	File    string        `json:"file"`
+	Bytes   int           `json:"bytes"`
+	State   summary.State `json:"state"`
 	// Problems says, after a restore, which schedules are gone, are back, or lack a file, a secret or a webhook.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -182,7 +182,7 @@ func readSnapshot(path string) ([]byte, SnapshotView, error) {
 }
 
 func inspect(path string, data []byte) (SnapshotView, error) {
-	state, err := recovery.Inspect(data)
+	state, err := summary.Inspect(data)
 	if err != nil {
 		return SnapshotView{}, fmt.Errorf("%s: %w", path, err)
 	}
@@ -190,20 +190,6 @@ func inspect(path string, data []byte) (SnapshotView, error) {
 }
 
 func (v SnapshotView) print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "file          %s, %d bytes, verified\n%s", v.File, v.Bytes, describeState(v.State))
+	_, err := fmt.Fprintf(w, "file          %s, %d bytes, verified\n%s", v.File, v.Bytes, v.State.Describe())
 	return err
-}
-
-func describeState(s recovery.Summary) string {
-	return fmt.Sprintf(`cluster       %s, epoch %d, feature level %d
-index         %d
-last event    %s %s
-workers       %d
-applications  %d active, %d ended
-drivers       %d active
-executors     %d
-schedules     %d
-usage         %d days
-`, s.Cluster, s.Epoch, s.FeatureLevel, s.Index, s.LastEventAt, s.LastEvent, s.Workers, s.ActiveApps, s.EndedApps,
-		s.ActiveDrivers, s.Executors, s.Schedules, s.UsageDays)
 }

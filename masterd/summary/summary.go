@@ -1,15 +1,16 @@
-package recovery
+package summary
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 )
 
-// Summary describes a copy of the replicated state.
-type Summary struct {
+// State describes a copy of the replicated state.
+type State struct {
 	Cluster      string `json:"cluster"`
 	Epoch        uint64 `json:"epoch"`
 	Index        uint64 `json:"index"`
@@ -29,25 +30,41 @@ type Summary struct {
 }
 
 // Inspect verifies a snapshot as a restore would, and describes it.
-func Inspect(snapshot []byte) (Summary, error) {
+func Inspect(snapshot []byte) (State, error) {
 	v, err := fsm.ReadSnapshot(bytes.NewReader(snapshot))
 	if err != nil {
-		return Summary{}, err
+		return State{}, err
 	}
-	return summarize(v), nil
+	return Of(v), nil
 }
 
-func summarize(v *fsm.View) Summary {
+// Of describes v.
+func Of(v *fsm.View) State {
 	last, _ := v.LastEvent()
 	schedules := 0
 	for range v.Schedules {
 		schedules++
 	}
-	return Summary{
+	return State{
 		Cluster: v.Cluster().ID, Epoch: v.Cluster().Epoch, Index: v.Index(), FeatureLevel: v.FeatureLevel(),
 		LastEvent: strings.TrimSpace(last.Action + " " + last.Object), LastEventAt: model.RFC3339(last.Wall),
 		Workers: v.CountWorkers(), ActiveApps: v.CountActiveApps(), EndedApps: v.CountEndedApps(),
 		ActiveDrivers: v.CountActiveDrivers(), Executors: v.CountExecutors(), UsageDays: v.CountLedgerDays(),
 		Schedules: schedules,
 	}
+}
+
+// Describe returns one line for each fact, with the values aligned.
+func (s State) Describe() string {
+	return fmt.Sprintf(`cluster       %s, epoch %d, feature level %d
+index         %d
+last event    %s %s
+workers       %d
+applications  %d active, %d ended
+drivers       %d active
+executors     %d
+schedules     %d
+usage         %d days
+`, s.Cluster, s.Epoch, s.FeatureLevel, s.Index, s.LastEventAt, s.LastEvent, s.Workers, s.ActiveApps, s.EndedApps,
+		s.ActiveDrivers, s.Executors, s.Schedules, s.UsageDays)
 }
