@@ -14,8 +14,6 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
-	"github.com/hearthd/hearth/cmd/internal/cli/dev"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -79,6 +77,14 @@ func unknownSubcommand(cmd *cobra.Command) error {
 
 // Tree returns the root command with all subcommands.
 func Tree(s cmdutil.Streams) *cobra.Command {
+	host, ok := newHostCommands(s)
+	if !ok {
+		host = refusingHostCommands()
+	}
+	return newTree(s, host)
+}
+
+func newTree(s cmdutil.Streams, host hostCommands) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "hearth",
 		Short: "Run Apache Spark and batch jobs on your own machines",
@@ -104,7 +110,7 @@ To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 	root.SetVersionTemplate("{{.Version}}\n")
 	cmdutil.UseFlagGroups(root)
 	root.SetFlagErrorFunc(usageError)
-	addCommands(root, s)
+	addCommands(root, s, host)
 	root.SetHelpCommand(newHelp(root))
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
 	usageArgs(root)
@@ -113,7 +119,7 @@ To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 }
 
 // addCommands adds the subcommands, grouped by task for --help.
-func addCommands(root *cobra.Command, s cmdutil.Streams) {
+func addCommands(root *cobra.Command, s cmdutil.Streams, host hostCommands) {
 	group := func(id, title string, cmds ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: id, Title: title})
 		for _, cmd := range cmds {
@@ -121,10 +127,11 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 		}
 		root.AddCommand(cmds...)
 	}
-	worker := daemon.NewWorker(s)
-	worker.AddCommand(operator.NewWorkerList(s), operator.NewDrain(s), operator.NewUndrain(s))
+	cluster := operator.NewCluster(s)
+	cluster.AddCommand(host.install)
+	host.worker.AddCommand(operator.NewWorkerList(s), operator.NewDrain(s, host.drainSelf), operator.NewUndrain(s))
 	tools := operator.NewOperator(s)
-	tools.AddCommand(dev.NewSimulate(s))
+	tools.AddCommand(host.recover)
 	run := app.NewRun(s)
 	runUsageError := run.FlagErrorFunc() // it has an exit code of its own
 	run.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return runUsageError(cmd, suggestFlag(cmd, err)) })
@@ -136,9 +143,9 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 		app.NewWait(s), app.NewRerun(s), app.NewSchedule(s), operator.NewSecret(s), run, app.NewUsage(s),
 		operator.NewLogout(s))
 	group("operate", "Run a cluster:",
-		dev.NewDev(s), dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker, operator.NewQueue(s),
+		host.dev, host.demo, cluster, host.master, host.worker, operator.NewQueue(s),
 		operator.NewUser(s), operator.NewGroup(s), operator.NewSettings(s), operator.NewWebhook(s), tools)
-	root.AddCommand(newVersion(s), daemon.NewSupervisor(s), daemon.NewExecutor(s))
+	root.AddCommand(newVersion(s), host.supervisor, host.executor)
 }
 
 // newHelp is like cobra's help command, but fails for unknown commands.

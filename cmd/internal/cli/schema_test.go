@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
 	"github.com/hearthd/hearth/workerd/admin"
@@ -38,7 +39,7 @@ var jsonOutputs = []struct {
 	{"operator gossip members", operator.GossipView{}},
 	{"operator raft list", operator.RaftView{}},
 	{"operator snapshot inspect", operator.SnapshotView{}},
-	{"operator recover", operator.RecoverView{}},
+	{"operator recover", daemon.RecoverView{}},
 	{"queue list", api.QueuesView{}},
 	{"schedule list", api.SchedulesView{}},
 	{"schedule show", api.ScheduleView{}},

@@ -1,3 +1,3 @@
-// Package daemon implements the commands that run masters, workers and their helper processes, and
-// those that control the local worker.
+// Package daemon implements the commands that run masters, workers and their helper processes, and those that
+// install, control or recover the daemons of this machine. They need Linux.
 package daemon

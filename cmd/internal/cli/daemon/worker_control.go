@@ -356,17 +356,8 @@ func liveExecutors(v admin.Status) []admin.StatusExecutor {
 	return out
 }
 
-// BindDataDir registers the --data-dir of DrainSelf.
-func BindDataDir(cmd *cobra.Command, usage string) {
-	all := pflag.NewFlagSet("worker", pflag.ContinueOnError)
-	config.BindWorkerFlags(all)
-	flag := all.Lookup("data-dir")
-	flag.Usage, flag.DefValue = usage, ""
-	cmd.Flags().AddFlag(flag)
-}
-
 // DrainSelf makes the local worker ask the leader to drain it, and prints the result. cmd must have --config and the
-// flag of BindDataDir. With wait, it blocks until the worker is empty and its logs are archived, or until ctx ends.
+// worker's --data-dir. With wait, it blocks until the worker is empty and its logs are archived, or until ctx ends.
 func DrainSelf(
 	ctx context.Context, cmd *cobra.Command, s cmdutil.Streams, out cmdutil.Output, terms model.DrainTerms, wait bool,
 ) error {

@@ -1,2 +1,2 @@
-// Package dev implements the commands that need no existing cluster: dev, demo and simulate.
+// Package dev implements the commands that start a cluster on this machine: dev and demo. They need Linux.
 package dev

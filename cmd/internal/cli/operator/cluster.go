@@ -6,13 +6,13 @@ import (
 	"net/netip"
 	"os"
 	"os/user"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/install"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 )
@@ -36,7 +36,7 @@ archive.`,
 			"  hearth cluster login prod",
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterLogin(s),
+	cmd.AddCommand(newClusterInit(s), newClusterLogin(s),
 		newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
 	return cmd
 }
@@ -85,10 +85,18 @@ a worker, and the first three also run a master.`,
 // operatorName avoids system accounts, whose work the workers refuse.
 func operatorName() string {
 	u, err := user.Current()
-	if err == nil && os.Getuid() >= config.DefaultMinUID && model.ValidTokenName(u.Username) == nil {
+	if err == nil && !isSystemUID(runtime.GOOS, os.Getuid()) && model.ValidTokenName(u.Username) == nil {
 		return u.Username
 	}
 	return "admin"
+}
+
+func isSystemUID(goos string, uid int) bool {
+	const firstMacUID = 501
+	if goos == "darwin" {
+		return uid < firstMacUID
+	}
+	return uid < config.DefaultMinUID
 }
 
 func printBundles(s cmdutil.Streams, c *bundle.Cluster, hosts []string) error {
@@ -155,48 +163,5 @@ and keys. Daemons load the certificates of an installed bundle without a restart
 	}
 	cmd.Flags().StringVar(&name, "dns-name", "", dnsNameUsage+" (default: unchanged)")
 	cmd.Flags().StringVar(&index, "python-index", "", pythonIndexUsage+" (default: unchanged)")
-	return cmd
-}
-
-func newClusterInstall(s cmdutil.Streams) *cobra.Command {
-	var dir string
-	o := install.Options{Env: s.Env, Out: s.Out}
-	cmd := &cobra.Command{
-		Use:   "install [BUNDLE]",
-		Short: "Check this host, configure it and start its daemons",
-		Long: `Check this host's address, ports, clock, disks, cgroups, Spark, Java, Python and
-uv. Unless a check fails, write the keys and configuration files, and start the
-daemons. Root uses /etc/hearth and the package's systemd units. Without root or
-systemd, the daemons run in the background until the next reboot.
-
-The command is safe to repeat. It never replaces another cluster's data or a file
-that you have edited, and stops no work. BUNDLE, --bind and --spark-home default
-to those of the previous run, so you can delete the bundle, which has private
-keys. If BUNDLE is -, it is read from standard input.`,
-		Example: "  sudo hearth cluster install 10.0.0.1.bundle\n" +
-			"  ssh root@10.0.0.1 hearth cluster install - < prod/10.0.0.1.bundle",
-		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if len(args) > 0 {
-				o.Bundle, err = install.ReadBundle(args[0], s.In)
-				if err != nil {
-					return err
-				}
-			}
-			o.Layout, err = install.LocalLayout(dir, s.Env)
-			if err != nil {
-				return err
-			}
-			return install.Run(cmd.Context(), o)
-		},
-	}
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the host and show the steps, but change nothing")
-	cmd.Flags().BoolVar(&o.NoStart, "no-start", false, "only write the files, so that you can edit them first")
-	cmd.Flags().StringVar(&o.Bind, "bind", "",
-		"address to listen on, such as 0.0.0.0 behind NAT (default: the bundle's)")
-	cmd.Flags().StringArrayVar(&o.SparkHomes, "spark-home", nil,
-		"Spark installation (repeatable; default: $SPARK_HOME or /opt/spark)")
-	cmd.Flags().StringVar(&dir, "dir", "",
-		"without root, the directory for all files (default: ~/.local/state/hearth/HOSTNAME)")
 	return cmd
 }

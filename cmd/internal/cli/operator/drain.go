@@ -14,7 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -49,7 +49,13 @@ If a worker's machine is off or destroyed, --dead replaces its work without
 waiting for a timeout. It is refused if the worker responds. If the machine is
 only cut off, work other than singletons then runs twice until it reconnects.`
 
+// DrainSelfFunc drains the worker on this machine, and prints the result. See daemon.DrainSelf.
+type DrainSelfFunc func(
+	ctx context.Context, cmd *cobra.Command, s cmdutil.Streams, out cmdutil.Output, terms model.DrainTerms, wait bool,
+) error
+
 type drainFlags struct {
+	drainSelf        DrainSelfFunc
 	cluster          cmdutil.ClusterFlags
 	out              cmdutil.Output
 	terms            cmdutil.DrainFlags
@@ -57,9 +63,9 @@ type drainFlags struct {
 	self, dead, wait bool
 }
 
-// NewDrain returns the `hearth worker drain` command.
-func NewDrain(s cmdutil.Streams) *cobra.Command {
-	var f drainFlags
+// NewDrain returns the `hearth worker drain` command, which calls drainSelf for --self.
+func NewDrain(s cmdutil.Streams, drainSelf DrainSelfFunc) *cobra.Command {
+	f := drainFlags{drainSelf: drainSelf}
 	cmd := &cobra.Command{
 		Use:   "drain [WORKER...]",
 		Short: "Take workers out of service, and move their jobs",
@@ -73,7 +79,7 @@ func NewDrain(s cmdutil.Streams) *cobra.Command {
 	fs := cmd.Flags()
 	bindHosts(fs, &f.hosts)
 	fs.BoolVar(&f.self, "self", false, "drain the worker on this machine, without a token")
-	daemon.BindDataDir(cmd, "with --self, the worker's data directory (default: the installed worker's)")
+	bindDataDir(fs)
 	fs.BoolVar(&f.dead, "dead", false, "declare the workers DEAD, because their machines are off or destroyed")
 	f.terms.Bind(fs)
 	fs.BoolVar(&f.wait, "wait", false,
@@ -83,6 +89,15 @@ func NewDrain(s cmdutil.Streams) *cobra.Command {
 	cmdutil.GroupFlags(cmd, "Worker flags", "host", "self", "data-dir")
 	cmdutil.GroupFlags(cmd, "Drain flags", "deadline", "idle-only", "reason", "dead", "wait", "output")
 	return cmd
+}
+
+// bindDataDir adds the worker's own flag, so that loading the worker's configuration finds it.
+func bindDataDir(fs *pflag.FlagSet) {
+	all := pflag.NewFlagSet("worker", pflag.ContinueOnError)
+	config.BindWorkerFlags(all)
+	flag := all.Lookup("data-dir")
+	flag.Usage, flag.DefValue = "with --self, the worker's data directory (default: the installed worker's)", ""
+	fs.AddFlag(flag)
 }
 
 func (f *drainFlags) checkArgs(cmd *cobra.Command, args []string) error {
@@ -118,7 +133,7 @@ func (f *drainFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) e
 	waitCtx, cancel := newContext(cmd)
 	defer cancel()
 	if f.self {
-		return daemon.DrainSelf(waitCtx, cmd, s, f.out, terms, f.wait)
+		return f.drainSelf(waitCtx, cmd, s, f.out, terms, f.wait)
 	}
 	req := api.DrainRequest{Workers: api.WorkerChoice{IDs: args, Hosts: f.hosts}, Terms: terms, Dead: f.dead}
 	if err := req.Workers.Validate(); err != nil {

@@ -277,8 +277,8 @@ func promptHidden(s cmdutil.Streams, prompt string) (line string, isTerminal boo
 }
 
 const (
-	maxPromptRunes = 4096 // term.Terminal drops the rest of a line
-	pasteGapMs     = 100  // a pause that ends pasted text
+	maxPromptRunes = 4096                   // term.Terminal drops the rest of a line
+	pasteGap       = 100 * time.Millisecond // a pause that ends pasted text
 )
 
 // byteReader keeps term.Terminal from reading beyond the first line.
@@ -288,8 +288,13 @@ func (r byteReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(le
 
 // discardPasted consumes pending input, which the shell would run, and reports whether it had any text.
 func discardPasted(terminal *os.File) (found bool) {
+	fd := int(terminal.Fd())
 	for buf := make([]byte, maxPromptRunes); ; {
-		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(terminal.Fd()), Events: unix.POLLIN}}, pasteGapMs)
+		// On macOS, poll(2) does not support devices.
+		var readable unix.FdSet
+		readable.Set(fd)
+		timeout := unix.NsecToTimeval(pasteGap.Nanoseconds())
+		ready, err := unix.Select(fd+1, &readable, nil, nil, &timeout)
 		if errors.Is(err, unix.EINTR) {
 			continue
 		} else if ready <= 0 {

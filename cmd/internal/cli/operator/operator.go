@@ -43,7 +43,7 @@ func NewOperator(s cmdutil.Streams) *cobra.Command {
 		RunE:  help,
 	}
 	snapshot.AddCommand(newSnapshotSave(s), newSnapshotInspect(s), newSnapshotRestore(s))
-	cmd.AddCommand(raft, gossip, snapshot, newRecover(s), newSecretKeys(s), newUpgrade(s),
+	cmd.AddCommand(raft, gossip, snapshot, newSimulate(s), newSecretKeys(s), newUpgrade(s),
 		newCA(s), newTokenCommand(s), newAudit(s))
 	return cmd
 }

@@ -1,4 +1,4 @@
-package dev
+package operator
 
 import (
 	"bytes"
@@ -17,8 +17,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// NewSimulate returns the `hearth operator simulate` command.
-func NewSimulate(s cmdutil.Streams) *cobra.Command {
+func newSimulate(s cmdutil.Streams) *cobra.Command {
 	var out cmdutil.Output
 	var flags replayFlags
 	cmd := &cobra.Command{

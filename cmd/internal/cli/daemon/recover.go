@@ -1,4 +1,4 @@
-package operator
+package daemon
 
 import (
 	"fmt"
@@ -20,7 +20,8 @@ type RecoverView struct {
 	Recovery recovery.Report `json:"recovery"`
 }
 
-func newRecover(s cmdutil.Streams) *cobra.Command {
+// NewRecover returns the `hearth operator recover` command.
+func NewRecover(s cmdutil.Streams) *cobra.Command {
 	var (
 		dataDir     string
 		dryRun, yes bool
