@@ -1,6 +1,8 @@
 package config
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"os"
 	"path/filepath"
 
@@ -21,9 +23,19 @@ func FindDevLogin(env []string) DevLogin {
 		return DevLogin{}
 	}
 	parent := filepath.Dir(stored)
-	host, _ := os.Hostname() // hosts may share a home directory, but not a loopback address
-	name := "dev-" + host
+	name := "dev-" + machineTag() // hosts may share a home directory, but not a loopback address
 	return DevLogin{Dir: filepath.Join(parent, name), LockFile: filepath.Join(parent, name+".lock")}
+}
+
+// machineTag identifies this machine. Unlike the host name, it does not change when a laptop joins another network.
+// It is a hash, because machine-id(5) asks programs not to reveal the ID.
+func machineTag() string {
+	id, _ := os.ReadFile("/etc/machine-id")
+	if len(id) == 0 { // as in most containers
+		id, _ = os.ReadFile("/proc/sys/kernel/random/boot_id") // macOS has neither, but also no `hearth dev`
+	}
+	sum := sha256.Sum256(append(id, "hearth dev"...))
+	return hex.EncodeToString(sum[:4])
 }
 
 // Running reports whether `hearth dev` holds the lock. It holds a shared lock for a moment itself.
