@@ -409,9 +409,6 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 			a.log.Warn("failed to save the registration", "err", err)
 		}
 		a.tokensOptional.Store(!w.TokensRequired)
-		if w.TokensRequired && a.offer.SharedAccount {
-			a.log.Warn("alarm", "alarm", string(api.AlarmSharedAccount), "what", api.SharedAccountAdvice)
-		}
 		a.failedTimeout.Store(w.FailedTimeoutMs * int64(time.Millisecond))
 		a.metrics.welcomed()
 		a.log.Info("session open",

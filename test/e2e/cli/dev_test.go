@@ -4,6 +4,7 @@ package cli
 
 import (
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -42,6 +43,10 @@ func TestDev_KeepsItsDataAndLeavesNoProcess(t *testing.T) {
 		t.Errorf("a stranger's submission: got %+v, want a refusal", r)
 	}
 	u.Stop(t, dev, syscall.SIGINT)
+	log, err := os.ReadFile(filepath.Join(u.Home, ".local/state/hearth-dev/worker-1.log"))
+	if err != nil || strings.Contains(string(log), string(api.AlarmSharedAccount)) {
+		t.Errorf("got %v, and want no alarm in the worker's log:\n%s", err, log)
+	}
 
 	u.Run(t, "", "dev", "--port", "0", "--master-count", "3").WantCode(t, 2).WantStderr(t, "has 1 master", "--reset")
 	dev = u.Start(t)

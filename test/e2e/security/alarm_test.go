@@ -26,8 +26,8 @@ func TestAlarm_WorkerWithSharedAccount(t *testing.T) {
 	}
 	c.Run(t, "operator", "token", "create", "--role", "submitter", "--user", "bob").WantCode(t, 0)
 	await(true)
-	if c.LogLines(t, c.Workers[0], api.SharedAccountAdvice) == 0 {
-		t.Error("the worker did not log the alarm")
+	if c.LogLines(t, c.Masters[0], api.SharedAccountAdvice) == 0 {
+		t.Error("the master did not log the alarm")
 	}
 	c.Workers[0].Proc.Signal(t, syscall.SIGTERM)
 	await(false)

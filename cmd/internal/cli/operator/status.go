@@ -55,7 +55,8 @@ run failed or was skipped, and these alarms:
   MASTER_STUCK      a live voter is making no progress
   NAME_UNRESOLVED   a member's advertised host name does not resolve
   SECRETS_KEY       the key of users' secrets is missing, or masters differ
-  SHARED_ACCOUNT    tokens are required, but a worker does not separate users
+  SHARED_ACCOUNT    tokens are required, but a worker does not separate users;
+                    not raised for a single user on loopback, as in hearth dev
   STATES_DIFFER     the masters' states differ and no majority agrees
   STORE_STALLED     a standby master's disk does not respond
   WEBHOOK           notifications have waited for delivery for two minutes
