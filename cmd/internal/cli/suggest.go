@@ -175,15 +175,8 @@ func similarCommand(parent *cobra.Command, word string) *cobra.Command {
 // subcommand returns the subcommand of parent that is called word, or else one with a verb that means the same.
 func subcommand(parent *cobra.Command, word string) *cobra.Command {
 	candidates := []string{word}
-	for _, verbs := range [][]string{
-		{"list", "ls", "ps"},
-		{"show", "get", "list", "status", "describe", "inspect", "info"},
-		{"add", "create", "set", "new", "put", "update"},
-		{"delete", "remove", "revoke", "rm", "unset"},
-	} {
-		if slices.Contains(verbs, word) && parent.HasParent() {
-			candidates = append(candidates, verbs...)
-		}
+	if parent.HasParent() {
+		candidates = relatedVerbs(word)
 	}
 	for _, name := range candidates {
 		for _, sub := range visibleCommands(parent) {

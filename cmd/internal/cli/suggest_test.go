@@ -15,6 +15,7 @@ func TestExecute_SuggestsTheRealCommand(t *testing.T) {
 		"secrets": "secret list", "secrets set A": "secret set", "secret add A": "secret set", "users": "user list",
 		"schedules": "schedule list", "queues": "queue list", "workers": "worker list",
 		"drain w1": "worker drain", "token create": "operator token create", "tokens": "operator token list",
+		"secret view": "secret list", "secret new A": "secret set", "worker enable w1": "worker undrain",
 		"audit": "operator audit", "ca init": "operator ca init",
 		"driver submit": "submit --deploy-mode cluster", "sumbit": "submit", "Status": "status", "help jobs": "job list", "jobs --help": "job list",
 		"schedule create": "spark submit --schedule CRON --name NAME ...",

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -15,23 +17,47 @@ import (
 func verbSynonyms() map[string][]string {
 	return map[string][]string{
 		"list":    {"ls"},
-		"show":    {"describe", "get", "inspect", "status", "view"},
+		"show":    {"describe", "get", "info", "inspect", "status", "view"},
 		"get":     {"list", "ls", "show"},
-		"create":  {"add"},
-		"set":     {"update"},
+		"create":  {"add", "new"},
+		"set":     {"put", "update"},
 		"delete":  {"remove", "rm"},
 		"remove":  {"delete", "rm"},
 		"undrain": {"resume", "uncordon"},
 		"pause":   {"disable", "suspend"},
 		"resume":  {"enable", "unpause"},
 
-		"cluster init": {"create"},
-		"group add":    {"create"},
-		"user add":     {"create"},
-		"token revoke": {"delete", "rm"},
-		"queue set":    {"add", "create"},
-		"schedule run": {"trigger"},
+		"cluster init":  {"create"},
+		"group add":     {"create"},
+		"user add":      {"create"},
+		"token revoke":  {"delete", "rm"},
+		"queue set":     {"add", "create"},
+		"job list":      {"ps"},
+		"secret delete": {"unset"},
+		"schedule run":  {"trigger"},
 	}
+}
+
+// relatedVerbs returns word and all verbs that verbSynonyms links it to, under any noun, nearest first. They are good
+// enough to suggest, but not to run: "add" stands for `queue set`, so `secret add` suggests `secret set`.
+func relatedVerbs(word string) []string {
+	table := verbSynonyms()
+	related := []string{word}
+	for i := 0; i < len(related); i++ {
+		for _, command := range slices.Sorted(maps.Keys(table)) {
+			words := strings.Fields(command)
+			group := slices.Concat(words[len(words)-1:], table[command])
+			if !slices.Contains(group, related[i]) {
+				continue
+			}
+			for _, verb := range group {
+				if !slices.Contains(related, verb) {
+					related = append(related, verb)
+				}
+			}
+		}
+	}
+	return related
 }
 
 // flagSynonyms maps another tool's flag to Hearth's.
