@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/cmd/localcluster"
@@ -125,7 +126,7 @@ func (c Config) prepareDev(ctx context.Context, reset bool) error {
 		return err
 	}
 	// Until a master has started, there is no data to lose, and the credentials may be incomplete.
-	if reset || !exists(c.nodeDir("master-1")) {
+	if reset || !hasMasterData(c.Dir) {
 		return clean(c.Dir)
 	}
 	if masters := MasterCount(c.Dir); masters != c.Masters {
@@ -133,6 +134,14 @@ func (c Config) prepareDev(ctx context.Context, reset bool) error {
 			c.Masters, c.Dir, model.Plural(masters, "master"))
 	}
 	return nil
+}
+
+// hasMasterData reports whether any master has a data directory. The others can restore one that is lost.
+func hasMasterData(dir string) bool {
+	entries, _ := os.ReadDir(dir) // clean reports an error
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), "master-") && !e.Type().IsRegular() // a log is no data
+	})
 }
 
 // MasterCount returns the number of masters that the secured cluster in dir was created with, or 0 if there is none.
