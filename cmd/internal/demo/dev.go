@@ -197,17 +197,33 @@ func (c *cluster) restart(ctx context.Context, n *node) error {
 	i := slices.Index(c.masters, n)
 	if i >= 0 {
 		args, env = c.masterArgs(i)
+		env = append(env, keepPorts(n.endpoints)...)
 	}
 	again, err := c.cfg.start(n.Name, args, env, c.sec)
 	if err != nil {
 		return err
 	}
 	n.Process = again.Process
-	if i >= 0 { // it may have other ports now
+	if i >= 0 { // another program may have taken a port
 		if err := n.await(ctx, localcluster.ListeningFile); err != nil {
 			return err
 		}
 	}
 	_, _ = fmt.Fprintf(c.cfg.Out, "%s runs again, as process %d\n", n.Name, n.ID.PID)
 	return c.save()
+}
+
+// keepPorts returns the variables with which a master listens at e again. With --port 0, it would otherwise get ports
+// that neither the login nor a notebook knows.
+func keepPorts(e localcluster.Endpoints) (env []string) {
+	for key, addr := range map[string]string{
+		"network.grpc_port": e.GRPC, "network.http_port": e.HTTP,
+		"network.raft_port": e.Raft, "network.serf_port": e.Serf,
+		"spark.port": e.Spark, "spark.connect_port": e.SparkConnect,
+	} {
+		if _, port, err := net.SplitHostPort(addr); err == nil {
+			env = append(env, config.EnvName(key)+"="+port)
+		}
+	}
+	return env
 }

@@ -70,6 +70,13 @@ func TestDev_SurvivesItsLeaderAndStopsWhenKilled(t *testing.T) {
 		}
 		return ""
 	})
+	login, err := config.ReadLogin(config.FindDevLogin(u.Env).Dir)
+	if err != nil || len(login.Masters) != 3 {
+		t.Fatalf("got the login %+v, %v", login, err)
+	}
+	for _, master := range login.Masters { // including the restarted one
+		u.Run(t, "", "job", "list", "--masters", master).WantCode(t, 0)
+	}
 	var job api.JobView
 	u.Run(t, "", "job", "show", "service", "-o", "json").Decode(t, &job)
 	if len(job.Executors) != 1 || job.Executors[0].Terminal {
