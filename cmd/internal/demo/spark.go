@@ -38,18 +38,22 @@ const printPySparkDir = `import importlib.util as u; print(u.find_spec("pyspark"
 func (c *Config) FindSpark(ctx context.Context, env []string) (advice []string, err error) {
 	// Spark would otherwise listen on the address of the host's name.
 	c.Env = append(slices.Clone(env), "SPARK_LOCAL_IP=127.0.0.1")
-	bin := filepath.Dir(c.Exe)
-	if config.Getenv(env, "VIRTUAL_ENV") == "" && exists(filepath.Join(bin, "..", "pyvenv.cfg")) {
-		c.Env = append(c.Env, "PATH="+bin+":"+config.Getenv(env, "PATH")) // the user has not activated it
-	}
+	paths := c.searchPaths(env)
+	path := paths[0]
 	if home := config.Getenv(env, "SPARK_HOME"); home != "" {
 		c.SparkHomes, err = findSparkHomes("SPARK_HOME", home)
 		if err != nil {
 			return nil, err
 		}
-	} else if home := pySparkHome(ctx, c.Env); home != "" {
-		c.SparkHomes = []string{home}
+	} else {
+		for _, candidate := range paths {
+			if home := pySparkHome(ctx, append(slices.Clone(env), "PATH="+candidate)); home != "" {
+				path, c.SparkHomes = candidate, []string{home}
+				break
+			}
+		}
 	}
+	c.Env = append(c.Env, "PATH="+path)
 	switch {
 	case len(c.SparkHomes) == 0:
 		advice = append(advice, "Spark is not installed, so only other commands can run. "+
@@ -61,6 +65,22 @@ func (c *Config) FindSpark(ctx context.Context, env []string) (advice []string, 
 		advice = append(advice, "Spark needs Java 17 or 21, such as the package openjdk-17-jre-headless.")
 	}
 	return advice, nil
+}
+
+// searchPaths returns the values of PATH that the cluster could get, best first. If c.Exe is in a virtual environment,
+// they all have its bin directory, where pip puts uv. That directory's Python is the first choice, unless the user has
+// activated another environment.
+func (c *Config) searchPaths(env []string) []string {
+	bin, path := filepath.Dir(c.Exe), config.Getenv(env, "PATH")
+	switch {
+	case !exists(filepath.Join(bin, "..", "pyvenv.cfg")):
+		return []string{path}
+	case path == "": // an empty entry would mean the current directory
+		return []string{bin}
+	case config.Getenv(env, "VIRTUAL_ENV") != "":
+		return []string{path + ":" + bin, bin + ":" + path}
+	}
+	return []string{bin + ":" + path, path + ":" + bin}
 }
 
 // pySparkHome returns "" if Python lacks PySpark, or has only pyspark-client, which comes without the jars.
