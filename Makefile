@@ -70,7 +70,7 @@ lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## check format,
 
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
-CI_STEPS        := lint generated alerts test long e2e-short spark-short
+CI_STEPS        := lint generated alerts macos test long e2e-short spark-short
 CHECK_ALL_STEPS := $(CI_STEPS) month race e2e-long upgrade spark-long packages
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
@@ -121,6 +121,17 @@ timed: $(TOOLS)/gotestsum
 # The budget is enough for every fuzz target. Go keeps what it has learned in its build cache.
 fuzz:
 	@$(MAKE) hunt RUN=^Fuzz FUZZTIME=2m BUDGET=2h
+
+# The packages whose tests also run on macOS. Most other tests start a worker.
+MACOS_PACKAGES := $(addprefix ./cmd/internal/,cli/app cli/cmdutil cli/operator bundle loginfile)
+# Nothing here shares the build cache with the other steps, so it compiles one architecture, without optimization.
+go_macos = GOGC=400 GOOS=darwin GOARCH=arm64 $(GO) $(1) -gcflags='all=-N -l -dwarf=false'
+
+# Vet gets the root command as a list of files, because its tests need Linux.
+macos:
+	$(call go_macos,build) -ldflags='-s -w' -o /dev/null ./cmd/hearth
+	$(call go_macos,vet) $(MACOS_PACKAGES)
+	$(call go_macos,vet) $$($(call go_macos,list) -f '{{range .GoFiles}}cmd/internal/cli/{{.}} {{end}}' ./cmd/internal/cli)
 
 alerts vuln:
 	@$(MAKE) -C deploy $@
