@@ -44,6 +44,30 @@ print("length", sc.parallelize([0], 1).map(lambda _: len(os.environ["DB_PASSWORD
 	})
 }
 
+// hearth and uv are in a virtual environment that is not activated, as after installing the wheel.
+func TestSparkDeployment_DevRunsTheFirstCommandsOfTheReadme(t *testing.T) {
+	const setUp = `/usr/bin/python3 -m venv --without-pip venv
+cp "$1" venv/bin/hearth
+cp "$2" venv/bin/uv
+ln -s "$3" venv/lib/python3*/site-packages/
+printf '%s\n' --no-index "--find-links $4" phonenumbers >requirements.txt
+cat >etl.py <<END
+import os, phonenumbers, pyspark
+pyspark.SparkContext().stop()
+assert os.environ["DB_PASSWORD"] == "swordfish"
+END`
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		u := e2e.NewDevUser(t, "PATH=/usr/bin:/bin", "VIRTUAL_ENV=")
+		e2e.StartWith(t, u.Home, "bash", u.Env, "", "-ec", setUp, "-", e2e.Binary, e2e.UV(t), s.Home, e2e.PythonWheels(t)).Wait(t).WantCode(t, 0)
+		dev := e2e.StartLogged(t, "hearth dev", u.Env, u.Home+"/venv/bin/hearth", "dev", "--port", "0")
+		dev.AwaitLog(t, "The cluster is ready")
+		commands := e2e.DocBlocks(t, e2e.RepoPath("README.md"), "# Hearth", "sh")[0]
+		e2e.StartWith(t, u.Home, "bash", u.Env, "swordfish", "-ec", "PATH=$HOME/venv/bin\n"+commands).Wait(t).WantCode(t, 0)
+		e2e.StartLogged(t, "wait", u.Env, e2e.Binary, "wait", "etl.py").Succeed(t)
+		u.Stop(t, dev, syscall.SIGINT)
+	})
+}
+
 func TestSparkFailures_KilledWorkerLeavesNoCacheBuilder(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		u := e2e.NewDevUser(t, "SPARK_HOME="+s.Home)
