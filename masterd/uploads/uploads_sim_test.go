@@ -314,6 +314,7 @@ func TestSimUpload_WheelStaysWhileItsWorkCanStart(t *testing.T) {
 			}
 			r.want("without the wheel", start(), model.ErrNotFound)
 			r.sendTo(r.Master(0), "")
+			spec.Name = "again"
 			r.want("with the wheel", start(), nil)
 			time.Sleep(time.Minute)
 			r.awaitCopies(1, 0)

@@ -29,6 +29,16 @@ func TestCache_BudgetOmitsEnvironmentsInUse(t *testing.T) {
 	run("test -e idle/ready -a -e used/ready")
 }
 
+func TestCache_BoundsTheNumberOfTinyEnvironments(t *testing.T) {
+	testtier.Real(t)
+	w := testhost.SmallWorkDir(t)
+	testhost.Sh(t, w.Path(), "mkdir python-envs; cd python-envs; mkdir $(seq 520); touch $(seq -f %g/ready 520)")
+	NewCache(hclog.NewNullLogger(), w, 16<<30, alwaysInUse).Prune(t.Context())
+	if got := len(jobfile.Names(w.Root(), workdir.PythonDir)); got != maxUnused {
+		t.Errorf("got %d entries, want %d", got, maxUnused)
+	}
+}
+
 // stepCounter counts the steps of directory walks, each of which checks the context.
 type stepCounter struct {
 	context.Context

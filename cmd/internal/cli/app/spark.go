@@ -94,9 +94,6 @@ like "hearth wait". --retries above 0 implies --supervise.
 				return f.explain(f.manage(cmd, s))
 			}
 			defer f.python.close()
-			if err := f.python.load(cmd, s, args[0]); err != nil {
-				return err
-			}
 			req, err := f.request(cmd, s, args)
 			if err != nil {
 				return err
@@ -243,6 +240,9 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 
 // request builds the submission. The error lists all invalid flags.
 func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []string) (submit.Request, error) {
+	if err := f.python.load(cmd, s, args[0]); err != nil {
+		return submit.Request{}, err
+	}
 	var ps problems
 	req := submit.Request{
 		MainClass: f.class, Args: args[1:], User: client.UserName(),
