@@ -11,6 +11,9 @@ import (
 // ConstrainOption is Hearth's addition to pip's format. The rest of its line comes from a constraints file.
 const ConstrainOption = "--constrain-to"
 
+// OverrideOption is like ConstrainOption, but the rest of its line replaces every requirement for that package.
+const OverrideOption = "--override-with"
+
 // PipOption is an option in a requirements file. Name is its long form, such as --index-url.
 type PipOption struct{ Name, Value string }
 
@@ -52,7 +55,7 @@ func PipOptions(line string) (options []PipOption, err error) {
 			problem := fmt.Sprintf("%.40s is not an option for requirements files; remove it", m[1])
 			return nil, badRequirement(line, problem)
 		case "--no-index", "--pre", "--prefer-binary", "--require-hashes":
-		case "--editable", ConstrainOption: // a marker may follow
+		case "--editable", ConstrainOption, OverrideOption: // a marker may follow
 			o.Value, rest = rest, ""
 		default:
 			word := pipValue.FindString(rest)
@@ -68,7 +71,7 @@ func longPipOption(name string) string {
 	aliases := map[string]string{
 		"-i": "--index-url", "--pypi-url": "--index-url", "-f": "--find-links",
 		"-r": "--requirement", "-c": "--constraint", "-e": "--editable",
-		"--pre": "--pre", ConstrainOption: ConstrainOption,
+		"--pre": "--pre", ConstrainOption: ConstrainOption, OverrideOption: OverrideOption,
 		"--config-settings": "--config-settings", "-C": "--config-settings",
 	}
 	if long, ok := aliases[name]; ok {
@@ -132,7 +135,8 @@ var (
 	setupPyOption = regexp.MustCompile(`\s--(global|install|build)-option`)
 )
 
-const relativePathProblem = "workers cannot read a relative path; use a URL, or an absolute path on the workers"
+const relativePathProblem = "workers cannot read a relative path; " +
+	"pass the project's directory as --requirements, or use a URL or an absolute path on the workers"
 
 // checkRequirement rejects a line that no worker could install.
 func checkRequirement(line string) error {

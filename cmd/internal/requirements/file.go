@@ -85,10 +85,12 @@ func (f requirementsFile) expandLine(ctx context.Context, line string) (lines []
 			return f.include(ctx, o)
 		case "--editable":
 			return f.expandPackage(ctx, "-e ", o.Value)
+		case model.ConstrainOption, model.OverrideOption:
+			return []string{line}, nil
 		case "--find-links":
 			o.Value = f.absoluteLinks(o.Value)
 		}
-		if strings.ContainsAny(o.Value, " \t") && o.Name != model.ConstrainOption {
+		if strings.ContainsAny(o.Value, " \t") {
 			o.Value = `"` + o.Value + `"`
 		}
 		lines = append(lines, strings.TrimSpace(o.Name+" "+o.Value))

@@ -14,8 +14,6 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
-
-	"github.com/hearthd/hearth/model"
 )
 
 const (
@@ -37,11 +35,11 @@ type pyproject struct {
 		Optional       map[string][]string `toml:"optional-dependencies"`
 	}
 	Tool struct {
-		UV     map[string]any
-		Poetry struct {
+		UV, PDM map[string]any
+		Poetry  struct {
 			PackageMode  *bool `toml:"package-mode"`
 			Dependencies map[string]any
-			Source       []struct{ URL string }
+			Source       []map[string]any
 		}
 	}
 }
@@ -64,7 +62,8 @@ func isProject(dir string) bool {
 	if err != nil {
 		return exists(path) // addProject reports the error
 	}
-	return keys.IsDefined("project") || keys.IsDefined("build-system") || keys.IsDefined("tool", "poetry")
+	return keys.IsDefined("project") || keys.IsDefined("build-system") || keys.IsDefined("tool", "poetry") ||
+		keys.IsDefined("tool", "uv", "workspace")
 }
 
 // FindProject returns the directory of the project that contains path, relative to the current one, or "".
@@ -96,25 +95,46 @@ func (r *Reader) addProject(ctx context.Context, p localPackage) (lines []string
 		if own == nil {
 			return nil, err
 		}
-	} else {
+	} else if project.Tool.UV["workspace"] == nil {
 		r.Warn("%s is not a package, so the job gets only its dependencies; "+
 			"to send its modules too, give it a [build-system] as `uv init --package` does", p.path)
 	}
-	root, _ := r.uv(ctx, p.path, []string{"workspace", "dir"}) // it fails for a project that is not uv's
-	root = cmp.Or(strings.TrimSpace(root), p.path)
+	root := p.path
+	if project.Project.Name != "" { // otherwise uv would find an unrelated project in a parent directory
+		workspace, _ := r.uv(ctx, p.path, []string{"workspace", "dir"}) // a project without a package needs no uv
+		root = cmp.Or(strings.TrimSpace(workspace), root)
+	}
 	r.version = cmp.Or(r.version, versionInUse(p.path), versionInUse(root), versionRange(own.python))
 	if !exists(filepath.Join(root, uvLock)) {
-		return r.unlockedDependencies(ctx, p, &project, own)
+		return r.unlockedDependencies(ctx, p, root, own)
 	}
 	// Unlike --frozen, --locked fails if a dependency was added to pyproject.toml by hand.
 	args := []string{"--locked", "--no-default-groups", "--no-emit-project"}
 	for _, extra := range p.extras {
 		args = append(args, "--extra="+extra)
 	}
-	return r.export(ctx, p.path, root, args...)
+	return r.export(ctx, p.path, filepath.Join(root, uvLock), args...)
 }
 
-// isPackage follows uv and Poetry. A project without a build system is also one if it has a layout that pip can build.
+// unlockedDependencies returns what a project without a uv.lock names, in the versions of its poetry.lock if it has
+// one. root is the directory of its workspace, or its own.
+func (r *Reader) unlockedDependencies(ctx context.Context, p localPackage, root string, own *wheel) ([]string, error) {
+	var workspace pyproject
+	if err := readTOML(filepath.Join(root, projectFile), &workspace); err != nil {
+		return nil, err
+	}
+	if err := workspace.checkSources(root); err != nil {
+		return nil, err
+	}
+	lines, err := r.dependencies(ctx, own, p.extras)
+	if err != nil {
+		return nil, err
+	}
+	pins, err := r.poetryPins(ctx, p.path)
+	return append(lines, pins...), err
+}
+
+// isPackage follows uv and Poetry. A project without a build system is also one if pip can find its code, in src.
 func (p *pyproject) isPackage(dir string) bool {
 	if chosen, ok := p.Tool.UV["package"].(bool); ok {
 		return chosen
@@ -126,7 +146,7 @@ func (p *pyproject) isPackage(dir string) bool {
 		return true
 	}
 	module := filepath.Join(strings.ReplaceAll(normalize(p.Project.Name), "-", "_"), "__init__.py")
-	return exists(filepath.Join(dir, module)) || exists(filepath.Join(dir, "src", module))
+	return exists(filepath.Join(dir, "src", module))
 }
 
 // withoutCode returns the metadata of a project that is not built.
@@ -142,68 +162,38 @@ func (p *pyproject) withoutCode(dir string) *wheel {
 	return w
 }
 
-// unlockedDependencies returns what a project without a uv.lock names, in the versions of its poetry.lock if it has one.
-func (r *Reader) unlockedDependencies(
-	ctx context.Context, p localPackage, project *pyproject, own *wheel,
-) ([]string, error) {
+// checkSources fails for a project without a uv.lock that says where its dependencies come from. Its wheel lacks that
+// information, so workers could take a stranger's package of the same name from PyPI.
+func (p *pyproject) checkSources(dir string) error {
+	const unlocked = "%s chooses the sources of its dependencies, which only a lock can apply; run `%s` there"
+	var settings map[string]any
+	if err := readTOML(filepath.Join(dir, "uv.toml"), &settings); err != nil {
+		return err
+	}
 	for _, key := range []string{
-		"sources", "index", "index-url", "extra-index-url", "override-dependencies", "constraint-dependencies",
+		"workspace", "sources", "index", "index-url", "extra-index-url",
+		"override-dependencies", "constraint-dependencies", "exclude-dependencies",
 	} {
-		if project.Tool.UV[key] != nil { // without it, workers could take a stranger's package of the same name
-			return nil, fmt.Errorf("%s has tool.uv.%s, which only a lock can apply; run `uv lock` there", p.path, key)
+		if p.Tool.UV[key] != nil || settings[key] != nil {
+			return fmt.Errorf(unlocked, dir, "uv lock")
 		}
 	}
-	poetry := project.Tool.Poetry
+	if p.Tool.PDM["source"] != nil {
+		return fmt.Errorf("%s has indexes that only PDM reads; "+
+			"name a file with the output of `pdm export` and the path of the wheel from `pdm build`", dir)
+	}
+	poetry := p.Tool.Poetry
 	delete(poetry.Dependencies, "python")
-	if len(own.requires) == 0 && len(poetry.Dependencies) > 0 && !project.isPackage(p.path) {
-		return nil, fmt.Errorf("%s has its dependencies in a format that only Poetry reads; "+
-			"move them to the table [project], or name the output of `poetry export`", p.path)
+	if len(poetry.Dependencies) > 0 && len(p.Project.Dependencies) == 0 && !p.isPackage(dir) {
+		return fmt.Errorf("%s has its dependencies in a format that only Poetry reads; "+
+			"move them to the table [project], or name the output of `poetry export`", dir)
 	}
-	lines, err := r.dependencies(ctx, own, p.extras)
-	if err != nil {
-		return nil, err
+	refinesDependencies := len(poetry.Dependencies) > 0 && len(p.Project.Dependencies) > 0
+	needsLock := refinesDependencies || len(poetry.Source) > 0
+	if needsLock && !exists(filepath.Join(dir, poetryLock)) {
+		return fmt.Errorf(unlocked, dir, "poetry lock")
 	}
-	for _, source := range poetry.Source {
-		if source.URL != "" { // PyPI has none
-			lines = append(lines, "--extra-index-url "+source.URL)
-		}
-	}
-	constraints, err := poetryConstraints(filepath.Join(p.path, poetryLock))
-	return append(lines, constraints...), err
-}
-
-// poetryConstraints returns the versions that a poetry.lock has chosen for the main group, if the file exists.
-func poetryConstraints(path string) (lines []string, err error) {
-	var lock struct {
-		Package []struct {
-			Name, Version string
-			Groups        []string // empty before Poetry 2
-			Markers       any      // a text, or one for each group
-		}
-	}
-	if err := readTOML(path, &lock); err != nil {
-		return nil, err
-	}
-	versions := map[string]int{}
-	for _, p := range lock.Package {
-		versions[p.Name]++
-	}
-	for _, p := range lock.Package {
-		if len(p.Groups) > 0 && !slices.Contains(p.Groups, "main") {
-			continue
-		}
-		if byGroup, ok := p.Markers.(map[string]any); ok {
-			p.Markers = byGroup["main"]
-		}
-		line := fmt.Sprintf("%s %s==%s", model.ConstrainOption, p.Name, p.Version)
-		// A constraint installs nothing, so it needs its marker only to choose between versions.
-		if marker, _ := p.Markers.(string); versions[p.Name] == 1 {
-			lines = append(lines, line)
-		} else if marker != "" {
-			lines = append(lines, withMarker(line, marker))
-		}
-	}
-	return lines, nil
+	return nil
 }
 
 // versionInUse returns the minor version of Python with which the user runs the project in dir, or "".

@@ -54,7 +54,8 @@ func (r *Reader) Read(ctx context.Context, location string) (Environment, error)
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		return r.readFile(ctx, location)
 	}
-	if list := filepath.Join(dir, "requirements.txt"); exists(list) && !isProject(dir) {
+	list := filepath.Join(dir, "requirements.txt")
+	if exists(list) && !isProject(dir) {
 		return r.readFile(ctx, list)
 	}
 	dir, err := filepath.Abs(dir)
@@ -64,6 +65,9 @@ func (r *Reader) Read(ctx context.Context, location string) (Environment, error)
 	lines, err := r.addProject(ctx, localPackage{path: dir, extras: extras})
 	if err != nil {
 		return Environment{}, err
+	}
+	if len(lines) == 0 && exists(list) { // the project names its dependencies only there
+		return r.readFile(ctx, list)
 	}
 	return r.finish(ctx, lines)
 }

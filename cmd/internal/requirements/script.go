@@ -51,9 +51,9 @@ func (r *Reader) ReadScript(ctx context.Context, script string) (Environment, er
 	var err error
 	switch {
 	case exists(script + ".lock"):
-		lines, err = r.export(ctx, dir, dir, selectScript, "--locked")
+		lines, err = r.export(ctx, dir, script+".lock", selectScript, "--locked")
 	case len(inline.Tool.UV) > 0:
-		lines, err = r.export(ctx, dir, dir, selectScript)
+		lines, err = r.export(ctx, dir, script+".lock", selectScript)
 	default:
 		file := requirementsFile{reader: r, location: script, base: dir, source: metadata}
 		lines, err = file.expand(ctx, strings.Join(inline.Dependencies, "\n"))

@@ -52,8 +52,8 @@ func (r *Reader) uv(ctx context.Context, dir string, args []string, env ...strin
 }
 
 // export returns the locked requirements of the project in dir, or of the script that args name. It builds the local
-// packages among them, whose paths are relative to base.
-func (r *Reader) export(ctx context.Context, dir, base string, args ...string) ([]string, error) {
+// packages among them, whose paths are relative to the directory of the lock.
+func (r *Reader) export(ctx context.Context, dir, lock string, args ...string) ([]string, error) {
 	args = append([]string{
 		"export", "--format=requirements.txt", "--no-header", "--no-annotate", "--emit-index-url", "--emit-find-links",
 		"--prune=" + clientPackage,
@@ -69,6 +69,10 @@ func (r *Reader) export(ctx context.Context, dir, base string, args ...string) (
 		return nil, err
 	}
 	text = strings.TrimPrefix(text, "--index-url https://pypi.org/simple\n") // the workers may have a mirror
-	file := requirementsFile{reader: r, location: filepath.Join(base, uvLock), base: base, source: lockFile}
-	return file.expand(ctx, text)
+	file := requirementsFile{reader: r, location: lock, base: filepath.Dir(lock), source: lockFile}
+	lines, err := file.expand(ctx, text)
+	if err != nil {
+		return nil, err
+	}
+	return completeExport(lines, lock)
 }

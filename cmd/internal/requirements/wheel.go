@@ -2,7 +2,6 @@ package requirements
 
 import (
 	"archive/zip"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +18,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-var (
-	// privateFile matches what a build backend takes if it lies inside a package, but what must stay on this machine.
-	privateFile = regexp.MustCompile(`(^|/)(\.env(\.[^/]*)?|\.envrc|\.git|\.venv)(/|$)`)
-	extraTest   = regexp.MustCompile(`\bextra\s*==\s*["']([^"']*)["']`)
-)
+// extraTest captures the name of an extra in a marker.
+var extraTest = regexp.MustCompile(`\bextra\s*==\s*["']([^"']*)["']`)
 
 // wheel is a package to upload.
 type wheel struct {
@@ -160,7 +156,6 @@ func (r *Reader) dependencies(ctx context.Context, w *wheel, extras []string) ([
 // selectExtras replaces each test of "extra" in a requirement's marker with its result, because the test has no
 // meaning outside a package. selected is false if the requirement belongs only to other extras.
 func selectExtras(line string, extras []string) (_ string, selected bool) {
-	const always, never = "python_version >= '3'", "python_version < '3'" // markers have no constants
 	selected = !extraTest.MatchString(line)
 	line = extraTest.ReplaceAllStringFunc(line, func(test string) string {
 		if !slices.Contains(extras, normalize(extraTest.FindStringSubmatch(test)[1])) {
@@ -215,54 +210,5 @@ func (r *Reader) build(ctx context.Context, p localPackage) (string, error) {
 		return "", fmt.Errorf("build %s: `uv build --wheel` has written %d wheels instead of one", p.path, len(built))
 	}
 	file := filepath.Join(dir, built[0])
-	return file, r.copyWithoutPrivateFiles(filepath.Join(out, built[0]), file)
-}
-
-func (r *Reader) copyWithoutPrivateFiles(from, to string) (err error) {
-	in, err := zip.OpenReader(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	file, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	out := zip.NewWriter(file)
-	defer func() { err = errors.Join(err, out.Close(), file.Close()) }()
-	var private []string
-	for _, entry := range in.File {
-		switch {
-		case privateFile.MatchString(entry.Name):
-			private = append(private, entry.Name)
-		case strings.HasSuffix(entry.Name, ".dist-info/RECORD"):
-			err = copyRecord(out, in, entry.Name)
-		default:
-			err = out.Copy(entry)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if len(private) > 0 {
-		r.Warn("not sending %s, which may hold passwords; pass those with --secret", model.JoinFirst(private, 3))
-	}
-	return nil
-}
-
-// copyRecord copies the list of a wheel's files, without the names and hashes of the private ones.
-func copyRecord(out *zip.Writer, in fs.FS, name string) error {
-	data, err := fs.ReadFile(in, name)
-	if err != nil {
-		return err
-	}
-	lines := slices.DeleteFunc(slices.Collect(bytes.Lines(data)), func(line []byte) bool {
-		file, _, _ := bytes.Cut(line, []byte(","))
-		return privateFile.Match(file)
-	})
-	record, err := out.Create(name)
-	if err == nil {
-		_, err = record.Write(bytes.Join(lines, nil))
-	}
-	return err
+	return file, r.copyWithoutPrivateFiles(p.path, filepath.Join(out, built[0]), file)
 }

@@ -4,7 +4,10 @@ package workers
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -58,7 +61,7 @@ func TestPythonProject_AnEditInstallsNoDependency(t *testing.T) {
 		t.Run(tool, func(t *testing.T) {
 			p := newProject(t, tool)
 			p.publishAs(t, "humanize", "4.99", "") // newer than the lock, and broken
-			p.publishAs(t, "shop", "9", "")           // a stranger's
+			p.publishAs(t, "shop", "9", "")        // a stranger's
 			p.shell("cp .env src/shop")
 			first := p.want(p.run(".", greet+`; ! grep -r swordfish "$VIRTUAL_ENV"`), "hello 1st")
 			first.WantCode(t, 0).WantStderr(t, "not sending shop/.env")
@@ -117,7 +120,34 @@ func TestPythonProject_SetuptoolsAndCommandsOfDependencies(t *testing.T) {
 		echo 'import setuptools; setuptools.setup(name="old", install_requires=["shop"])' >setup.py`)
 	p.want(p.run(".", "python -c 'import deleted'; shop"), "in the project\nhello 1\n")
 	p.shell("rm src/deleted.py; test ! -e build; test ! -e src/old.egg-info")
-	p.run(".", "python -c 'import kept'; ! python -c 'import deleted'").WantCode(t, 0)
+	p.shell(`mkdir src/pkg; touch src/pkg/__init__.py src/pkg/query.sql; ln -s ../../data/private.csv src/pkg
+		echo 'include src/pkg/*.csv' >MANIFEST.in; sed -i 's/name=/include_package_data=True, &/' setup.py
+		cd ..; uv init -q --bare --name parent; uv lock -q`)
+	p.run(".", `python -c 'import kept, shop'; ! python -c 'import deleted' && ! grep -r swordfish "$VIRTUAL_ENV"`).
+		WantCode(t, 0).WantStderr(t, "not sending pkg/private.csv").WantStderr(t, "left pkg/query.sql out")
+}
+
+// The explicit index also has a broken humanize of the locked version.
+func TestPythonProject_ExplicitIndexAndOverrides(t *testing.T) {
+	testtier.Long(t)
+	p := newProject(t, "uv")
+	private := pythonCluster{dir: t.TempDir()}
+	public, explicit := httptest.NewServer(http.HandlerFunc(p.serve)), httptest.NewServer(http.HandlerFunc(private.serve))
+	defer public.Close()
+	defer explicit.Close()
+	uv, _ := exec.LookPath("uv")
+	p.RestartWith(t, p.Workers[0], e2e.Key("worker.uv", uv), e2e.Key("worker.python_index", public.URL))
+	private.publishAs(t, "humanize", "4.17.0", "")
+	private.publishAs(t, "corp", "1", "Requires-Dist: lib>=2\nRequires-Dist: missing")
+	p.shell(fmt.Sprintf(`rm uv.toml; cat >>pyproject.toml <<END
+[tool.uv]
+index = [{ name = "corp", url = %q, explicit = true }, { url = %q, default = true }]
+sources = { corp = { index = "corp" } }
+override-dependencies = ["lib==1.0"]
+exclude-dependencies = ["missing"]
+END
+uv add -q --no-sync corp`, explicit.URL, public.URL))
+	p.want(p.run(".", "python -c 'import corp, lib'; shop"), "corp 1\nlib 1.0\nhello 1st")
 }
 
 func TestPythonProject_ScriptsAndErrors(t *testing.T) {

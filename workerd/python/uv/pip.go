@@ -17,7 +17,7 @@ var (
 
 // pipFile is a requirements file, translated for uv. uv rejects or ignores some of what pip accepts.
 type pipFile struct {
-	packages, constraints []string
+	packages, constraints, overrides []string
 	// options are the lines that say where packages come from, and flags the options that work only as arguments.
 	options, flags []string
 	// ownIndex is set if the file replaces the default index.
@@ -67,6 +67,9 @@ func (f *pipFile) addOption(o model.PipOption) {
 	switch o.Name {
 	case model.ConstrainOption:
 		f.constraints = append(f.constraints, o.Value)
+	case model.OverrideOption:
+		f.overrides = append(f.overrides, o.Value)
+		f.flags = append(f.flags, "--overrides=overrides.txt")
 	case "--editable":
 		if remotePackage.MatchString(o.Value) {
 			f.addPackage(o.Value)

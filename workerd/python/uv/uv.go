@@ -199,6 +199,7 @@ func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]str
 	files := map[string]string{
 		"requirements.txt": strings.Join(slices.Concat(pip.options, pip.packages), "\n"),
 		"constraints.txt":  strings.Join(pip.constraints, "\n"),
+		"overrides.txt":    strings.Join(pip.overrides, "\n"),
 		"excludes.txt":     "",
 	}
 	if spark != "" {
