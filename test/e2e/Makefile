@@ -3,7 +3,7 @@
 include ../../tools/common.mk
 
 # go test starts packages in this order, so the slowest come first.
-E2E = $(addprefix ./test/e2e/,cli masters workers security system chaos spark) ./test/bench/compare
+E2E = $(addprefix ./test/e2e/,cli workers security ui system masters chaos spark) ./test/bench/compare
 
 upgrade: E2E = ./test/e2e/masters
 soak: E2E = ./test/e2e/system

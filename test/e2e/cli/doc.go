@@ -1,2 +1,2 @@
-// Package cli tests the CLI, the web UI and the commands in the documentation.
+// Package cli tests the CLI and the commands in the documentation.
 package cli

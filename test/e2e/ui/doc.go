@@ -1,0 +1,2 @@
+// Package ui tests the web UI and the metrics.
+package ui
