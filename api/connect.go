@@ -8,7 +8,7 @@ import (
 // StartConnectServerRequest starts the caller's Spark Connect server. The zero value keeps a server that
 // is already there.
 type StartConnectServerRequest struct {
-	// Restart replaces an existing server, whose sessions are lost. The other fields require it.
+	// Restart replaces an existing server, whose sessions are lost. Other properties replace only an unused one.
 	Restart bool
 	// ResetProperties removes the caller's saved properties before Properties are added.
 	ResetProperties bool

@@ -1,10 +1,12 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -25,6 +27,8 @@ type UserServerService struct {
 	Leader    Leader
 	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
 	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
+	// HasSessions reports whether a client has a session on a Spark Connect server. It may block for seconds.
+	HasSessions func(context.Context, model.JobID) (bool, error)
 	// HistorySpec returns the driver of an application's History Server.
 	HistorySpec func(*model.HistoryRecord) (model.JobSpec, error)
 	Cluster     *ClusterService
@@ -37,11 +41,6 @@ var _ rpc.UserServerService = (*UserServerService)(nil)
 func (s *UserServerService) StartConnectServer(
 	ctx context.Context, call rpc.CallInfo, req api.StartConnectServerRequest,
 ) (api.SubmitJobResponse, error) {
-	changesProperties := req.ResetProperties || len(req.Properties) > 0
-	if changesProperties && !req.Restart {
-		return api.SubmitJobResponse{}, fmt.Errorf(
-			"%w: a running server cannot change its properties: also set restart", model.ErrInvalid)
-	}
 	if !s.Leader.Leading() { // a new leader may not have applied the saved properties yet
 		return api.SubmitJobResponse{}, s.Leader.NotLeader()
 	}
@@ -60,8 +59,15 @@ func (s *UserServerService) StartConnectServer(
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}
+	restart := req.Restart
+	if !restart {
+		restart, err = s.mustReplace(ctx, saved, props)
+		if err != nil {
+			return api.SubmitJobResponse{}, err
+		}
+	}
 	start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
-		Spec: codec.SpecToProto(spec), Restart: req.Restart,
+		Spec: codec.SpecToProto(spec), Restart: restart,
 		Properties: codec.UserServerToProto(&model.UserServer{Properties: props}).GetProperties(),
 	}}
 	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: start})
@@ -69,6 +75,43 @@ func (s *UserServerService) StartConnectServer(
 		sizing = ""
 	}
 	return api.SubmitJobResponse{Job: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
+}
+
+// mustReplace reports whether a user's server, if there is one, has other properties than wanted. saved may be nil.
+// The error wraps model.ErrConflict if replacing the server would end a session.
+func (s *UserServerService) mustReplace(
+	ctx context.Context, saved *model.UserServer, wanted map[string]string,
+) (bool, error) {
+	if saved == nil {
+		return len(wanted) > 0, nil // a concurrent request may be starting a server without them
+	}
+	if maps.Equal(saved.Properties, wanted) {
+		return false, nil
+	}
+	inUse, err := s.HasSessions(ctx, saved.Driver)
+	if inUse {
+		return false, fmt.Errorf("%w: your Spark Connect server %s has an open session, and differs in: %s",
+			model.ErrConflict, saved.Driver, strings.Join(differences(saved.Properties, wanted), ", "))
+	}
+	return true, err
+}
+
+// differences names the properties whose values differ. It omits the values, which may be long or private.
+func differences(a, b map[string]string) (names []string) {
+	labels := map[string]string{
+		model.SparkRequirementsProperty: "requirements or project code",
+		model.SparkPythonProperty:       "Python version",
+		model.SparkSecretsProperty:      "secrets",
+	}
+	for _, props := range []map[string]string{a, b} {
+		for name := range props {
+			if a[name] != b[name] {
+				names = append(names, cmp.Or(labels[name], name))
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // ConnectServers lists one page of the Spark Connect servers in this replica.

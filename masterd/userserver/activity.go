@@ -12,8 +12,13 @@ import (
 	"github.com/hearthd/hearth/spark/connect"
 )
 
-// activityLifetime is how long a report counts. A server without one counts as busy.
-const activityLifetime = 5 * time.Second
+const (
+	// activityLifetime is how long a report counts. A server without one counts as busy.
+	activityLifetime = 5 * time.Second
+	// A request that needs a new report checks for it every reportPoll, for a little more than one heartbeat.
+	reportPoll    = 50 * time.Millisecond
+	reportTimeout = 1500 * time.Millisecond
+)
 
 // activityTracker remembers how long each server has been idle, and which processes this master has asked to
 // yield. The zero value is ready for concurrent use.
@@ -44,6 +49,13 @@ func (a *activityTracker) of(id model.JobID) connect.Activity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.reports[id].Activity
+}
+
+// since returns a server's latest report, and whether it has arrived after t.
+func (a *activityTracker) since(id model.JobID, t time.Time) (connect.Activity, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.reports[id].Activity, a.reports[id].at.After(t)
 }
 
 // nextRound drops what has expired, and takes the requests to yield for one round of heartbeats.

@@ -3,6 +3,7 @@
 package testcluster_test
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -295,5 +296,28 @@ func TestSimSparkYield_ServerThatNeverStarted(t *testing.T) {
 		r.wantYielded(app)
 		r.c.Running(app, 1, 10*time.Second)
 		r.wantYielded(app, 1)
+	})
+}
+
+func TestSimSparkConnect_ReplacesOnlyAServerWithoutSessions(t *testing.T) {
+	withYieldRig(t, []serverUse{noSession}, func(t *testing.T, r *yieldRig) {
+		server, user := r.servers[0], r.c.ClientAs("spark-client", "client")
+		// The use changes after the last heartbeat, so the leader's latest report is wrong.
+		start := func(use serverUse, python string) (model.JobID, error) {
+			server.mu.Lock()
+			server.use = use
+			server.mu.Unlock()
+			resp, err := user.StartConnectServer(t.Context(), api.StartConnectServerRequest{Properties: map[string]string{model.SparkPythonProperty: python}})
+			return resp.Job, err
+		}
+		if _, err := start(openSession, "3.12"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), "Python version") {
+			t.Errorf("with a session: got %v, want a conflict that names the difference", err)
+		}
+		if id, err := start(openSession, ""); err != nil || id != server.id {
+			t.Errorf("with the same properties: got %s, error %v, want %s", id, err, server.id)
+		}
+		if id, err := start(noSession, "3.12"); err != nil || id == server.id {
+			t.Errorf("without a session: got %s, error %v, want a new server", id, err)
+		}
 	})
 }

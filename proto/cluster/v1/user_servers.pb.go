@@ -26,7 +26,7 @@ const (
 // Starts the caller's Spark Connect server, or returns the existing one.
 type StartConnectServerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Replaces an existing server. The other fields require it.
+	// Replaces an existing server. Other properties replace only an unused one.
 	Restart         bool `protobuf:"varint,1,opt,name=restart,proto3" json:"restart,omitempty"`
 	ResetProperties bool `protobuf:"varint,2,opt,name=reset_properties,json=resetProperties,proto3" json:"reset_properties,omitempty"`
 	// Spark properties to save, up to 16 KiB in all. An empty value removes one.

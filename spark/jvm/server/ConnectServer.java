@@ -237,6 +237,9 @@ public class ConnectServer {
   }
 
   private static boolean hasSessions() {
+    if (!isUsed()) {
+      return false; // the session of the warm-up belongs to no client
+    }
     return !CollectionConverters.asJava(
             (scala.collection.Seq)
                 SparkConnectService$.MODULE$.sessionManager().listActiveSessions())
