@@ -28,6 +28,8 @@ var jsonOutputs = []struct {
 }{
 	{"job show, rerun, schedule run, spark submit, submit, wait", api.JobView{}},
 	{"job show --submission", api.SubmissionView{}},
+	{"job show --url", app.JobURLView{}},
+	{"spark connect start, spark connect restart", app.ConnectStartedView{}},
 	{"job list", api.JobsResponse{}},
 	{"operator audit", operator.AuditView{}},
 	{"operator audit -f, for each line", api.AuditView{}},

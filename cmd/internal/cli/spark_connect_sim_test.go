@@ -45,6 +45,8 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect restart --driver-memory much", cmdutil.ExitUsage, "spark.driver.memory")
 		s.want("spark connect restart --driver-memory 100m", cmdutil.ExitUsage, "at least 450m")
 		wantServer(2048, "spark.b=2", "spark.driver.memory=2g")
+		s.want("spark connect start -c spark.b=3", cmdutil.ExitOK)
+		wantServer(2048, "spark.b=3", "spark.driver.memory=2g")
 		s.want("spark connect restart --reset", cmdutil.ExitOK)
 		wantServer(1024)
 

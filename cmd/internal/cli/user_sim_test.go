@@ -102,9 +102,9 @@ func TestSimUser_AddAndRenew(t *testing.T) {
 	runTeam(t, 1, func(t *testing.T, x team) {
 		addr, file := x.master.SparkConnectAddr(), filepath.Join(t.TempDir(), "file")
 		_, port, _ := net.SplitHostPort(addr)
-		url := `"sc://` + addr + `/;use_ssl=true"`
+		url := "sc://" + addr + "/;use_ssl=true"
 		olga := x.invite("add olga --role operator --connect "+addr, "as olga (operator)")
-		ann := olga.invite("add ann --group a,b --expires 10s", "as ann (submitter)", url, `"~/.config/hearth/login"`)
+		ann := olga.invite("add ann --group a,b --expires 10s", "as ann (submitter)", url, "hearth_spark.connect()")
 		ann.want("login --show", 0, "as ann", url)
 		for _, command := range []string{"user add eve", "user renew ann", "user remove olga", "user list"} {
 			ann.want(command, cmdutil.ExitRejected, "hearth: rejected: this `hearth user ", "command requires the role operator; ann has")

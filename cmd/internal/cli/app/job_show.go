@@ -33,7 +33,11 @@ Values that look like passwords are masked.
 		Args:    cobra.ExactArgs(1),
 	}
 	submission := cmd.Flags().Bool("submission", false, "show what was submitted")
+	onlyURL := cmd.Flags().Bool("url", false, "show only the address of the job's page in the web UI")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		if *onlyURL {
+			return showJobURL(ctx, c, args[0])
+		}
 		if !*submission {
 			return showJob(ctx, c, args[0])
 		}
@@ -50,6 +54,31 @@ Values that look like passwords are masked.
 func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
 	job, err := c.Job(ctx, api.JobRequest{ID: text})
 	return job, func(w io.Writer) error { return printJob(w, job) }, err
+}
+
+// JobURLView is the JSON output of `hearth job show --url`.
+type JobURLView struct {
+	Version int    `json:"version"`
+	URL     string `json:"url"` // empty if no master serves the web UI
+}
+
+func showJobURL(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
+	job, err := c.Job(ctx, api.JobRequest{ID: text})
+	if err != nil {
+		return nil, nil, err
+	}
+	cluster, err := c.Status(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	v := JobURLView{Version: api.ViewVersion}
+	if base := cmdutil.WebURL(c.Config, cluster); base != "" {
+		v.URL = strings.TrimSuffix(base, "/") + "/jobs/" + string(job.ID)
+	}
+	return v, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, v.URL)
+		return err
+	}, nil
 }
 
 // field prints one line of a description, unless its value is empty.

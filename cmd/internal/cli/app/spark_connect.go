@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -78,22 +79,15 @@ func newConnectStart(s cmdutil.Streams) *cobra.Command {
 		Use:   "start",
 		Short: "Start and warm up your Spark Connect server ahead of its first query",
 		Long: `Start your Spark Connect server, unless you have one. Until your first request, it
-warms itself and one executor up with small queries. This command does not wait.
+warms itself and one executor up with small queries.
 
-The server uses the settings that "hearth spark connect restart" has saved.`,
-		Example: "  hearth spark connect start",
-		Args:    cobra.NoArgs,
+The server uses your saved properties, which the flags change as they do for
+"hearth spark connect restart". A server with other properties is replaced, unless a
+notebook has a session on it. Then nothing changes, and the exit code is 5.`,
+		Example: "  hearth spark connect start\n" +
+			"  hearth spark connect start --wait --requirements requirements.txt",
 	}
-	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		resp, err := c.StartConnectServer(ctx, api.StartConnectServerRequest{})
-		if err != nil {
-			return nil, nil, err
-		}
-		printSizing(cmd, resp.Sizing)
-		warnIfCannotStart(ctx, s, c, string(resp.Job))
-		return cmdutil.Done("your Spark Connect server is %s", resp.Job)
-	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	return connectStarter(s, cmd, api.StartConnectServerRequest{})
 }
 
 func warnIfCannotStart(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, driver string) {
@@ -134,39 +128,44 @@ server with "hearth kill JOB".`,
 }
 
 func newConnectRestart(s cmdutil.Streams) *cobra.Command {
-	req := api.StartConnectServerRequest{Restart: true, Properties: map[string]string{}}
-	var conf, secrets []string
-	var file string
 	cmd := &cobra.Command{
 		Use:   "restart",
 		Short: "Start or replace your Spark Connect server, optionally with other properties",
 		Long: `Start a new Spark Connect server for yourself, and stop the previous one with its
-sessions and queries. This command does not wait; your next request does.
+sessions and queries. Without --wait, your next request waits for the new server.
 
 The masters save your properties and use them for all your later servers. They
 override the operator's defaults. An empty value, as in -c spark.jars=, removes
 a saved property. Paths in properties refer to the workers.`,
 		Example: "  hearth spark connect restart --executor-memory 8g --queue research\n" +
 			"  hearth spark connect restart --reset",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if file != "" {
-				if err := loadProperties(req.Properties, file); err != nil {
-					return wrapFlag("--properties-file", err)
-				}
+	}
+	return connectStarter(s, cmd, api.StartConnectServerRequest{Restart: true})
+}
+
+// connectStarter completes a command that sends req with the properties of its flags.
+func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectServerRequest) *cobra.Command {
+	req.Properties = map[string]string{}
+	var conf, secrets []string
+	var file string
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if file != "" {
+			if err := loadProperties(req.Properties, file); err != nil {
+				return wrapFlag("--properties-file", err)
 			}
-			for _, entry := range conf {
-				key, value, ok := strings.Cut(entry, "=")
-				if !ok {
-					return fmt.Errorf("--conf %q: want spark.KEY=VALUE", key)
-				}
-				req.Properties[key] = value
+		}
+		for _, entry := range conf {
+			key, value, ok := strings.Cut(entry, "=")
+			if !ok {
+				return fmt.Errorf("--conf %q: want spark.KEY=VALUE", key)
 			}
-			if err := addSecrets(req.Properties, secrets); err != nil {
-				return err
-			}
-			hintSecrets(s, nil, req.Properties)
-			return cobra.NoArgs(cmd, args)
-		},
+			req.Properties[key] = value
+		}
+		if err := addSecrets(req.Properties, secrets); err != nil {
+			return err
+		}
+		hintSecrets(s, nil, req.Properties)
+		return cobra.NoArgs(cmd, args)
 	}
 	fs := cmd.Flags()
 	fs.VarP(confValue{list: &conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
@@ -174,6 +173,7 @@ a saved property. Paths in properties refer to the workers.`,
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
 	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
 	var python pythonFlags
+	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
 	shared := []string{
 		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
 		"packages", "queue", "spark-version",
@@ -186,23 +186,42 @@ a saved property. Paths in properties refer to the workers.`,
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		maps.Copy(req.Properties, python.properties)
 		resp, err := c.StartConnectServer(ctx, req)
+		if errors.Is(err, model.ErrConflict) {
+			err = fmt.Errorf("%w; `hearth spark connect restart` replaces the server and ends its sessions", err)
+			return nil, nil, &cmdutil.ExitError{Code: cmdutil.ExitInUse, Err: err}
+		}
 		if err != nil {
 			return nil, nil, err
 		}
 		printSizing(cmd, resp.Sizing)
-		warnIfCannotStart(ctx, s, c, string(resp.Job))
-		return cmdutil.Done("starting %s", resp.Job)
+		v := ConnectStartedView{Version: api.ViewVersion, Job: resp.Job}
+		v.Done = "your Spark Connect server is " + string(resp.Job)
+		if !*wait {
+			if req.Restart {
+				v.Done = "starting " + string(resp.Job)
+			}
+			warnIfCannotStart(ctx, s, c, string(resp.Job))
+			return v, v.print, nil
+		}
+		v.Connection, err = describeConnection(ctx, s, c, resp.Job)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !fs.Changed("timeout") {
+			ctx = cmd.Context() //nolint:contextcheck // the default timeout is meant for one request
+		}
+		return v, v.print, awaitConnectServer(ctx, s.Err, c, string(resp.Job))
 	}
 	pythonCommand(s, cmd, &python, call)
-	groupConnectRestartFlags(cmd)
+	groupConnectFlags(cmd)
 	return cmd
 }
 
-// groupConnectRestartFlags arranges the help of `hearth spark connect restart`.
-func groupConnectRestartFlags(cmd *cobra.Command) {
+// groupConnectFlags arranges the help of `hearth spark connect start` and `restart`.
+func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
 	cmdutil.GroupFlags(cmd, "Property flags", "conf", "properties-file", "secret", "reset")
 	cmdutil.GroupFlags(cmd, "Dependency flags", "requirements", "python", "packages", "spark-version")
-	cmdutil.GroupFlags(cmd, "Output flags", "output")
+	cmdutil.GroupFlags(cmd, "Waiting and output flags", "wait", "output")
 }

@@ -19,6 +19,7 @@ const (
 	ExitUsage      = 2
 	ExitNoLeader   = 3
 	ExitRejected   = 4
+	ExitInUse      = 5
 	ExitTimeout    = 124
 	ExitUnknownJob = 125
 	ExitKilled     = 130

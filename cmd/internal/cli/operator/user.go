@@ -165,7 +165,7 @@ func (f *issueFlags) bind(cmd *cobra.Command, defaultRole string) {
 	cmdutil.DurationVar(flags, &f.life, "expires", defaultTokenLife, expiresUsage)
 	flags.StringVar(&f.out, "out", "", "new file to write (default: NAME.login)")
 	flags.StringVar(&f.connect, "connect", "",
-		"`HOST:PORT` of Spark Connect (default: as in your login, or port "+usualConnectPort+" of a master)")
+		"`HOST:PORT` of Spark Connect (default: as in your login, or port "+cmdutil.UsualConnectPort+" of a master)")
 }
 
 // issue writes the file first and creates the token last, so that the command can be repeated after a failure.

@@ -1,0 +1,108 @@
+package cmdutil
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/loginfile"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/security/tlsconf"
+)
+
+const (
+	// UsualConnectPort is the port of Spark Connect unless a login names another.
+	UsualConnectPort = "15002"
+	probeTimeout     = 10 * time.Second
+)
+
+// profileOf returns the zero value unless conf comes from a login.
+func profileOf(conf config.ClientConfig) loginfile.Profile {
+	if !conf.Login {
+		return loginfile.Profile{}
+	}
+	return loginfile.ReadProfile(conf.LoginDir())
+}
+
+// WebURL returns the address of the web UI, or "" if no master serves it.
+func WebURL(conf config.ClientConfig, cluster api.ClusterView) string {
+	i := slices.IndexFunc(cluster.Masters, func(m api.MasterView) bool { return m.Alive && m.HTTPAddr != "" })
+	switch {
+	case i < 0:
+		return ""
+	case !conf.TLS.Enabled():
+		return "http://" + cluster.Masters[i].HTTPAddr
+	}
+	return cmp.Or(profileOf(conf).Web, "https://"+cluster.Masters[i].HTTPAddr)
+}
+
+// sparkConnectAddrs returns the Spark Connect address of the login, if any, and then that port on each master.
+func sparkConnectAddrs(conf config.ClientConfig) (addrs []string) {
+	preferred := profileOf(conf).Connect
+	_, port, _ := net.SplitHostPort(preferred)
+	if port != "" {
+		addrs = append(addrs, preferred)
+	}
+	for _, master := range conf.Masters {
+		host, _, _ := net.SplitHostPort(master)
+		if addr := net.JoinHostPort(host, cmp.Or(port, UsualConnectPort)); !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// FindSparkConnect returns the addresses of Spark Connect, beginning with one at which a master passes the checks of
+// Spark's client. It returns none if no master does, because that client would retry silently for ten minutes.
+// The error is that of the preferred address, even if another one works.
+func FindSparkConnect(ctx context.Context, s Streams, conf config.ClientConfig) ([]string, error) {
+	caFile, _, _ := conf.TLS.Paths()
+	source, err := tlsconf.Load(tlsconf.Files{CAFile: caFile})
+	if err != nil {
+		return nil, err
+	}
+	addrs := sparkConnectAddrs(conf)
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	results := make([]chan error, len(addrs))
+	for i, addr := range addrs {
+		results[i] = make(chan error, 1)
+		probes.Go(func() { results[i] <- handshake(ctx, s, addr, source.Client()) })
+	}
+	var first error
+	for i := range addrs {
+		if err = <-results[i]; err == nil {
+			return slices.Concat(addrs[i:], addrs[:i]), first
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+func handshake(ctx context.Context, s Streams, addr string, conf *tls.Config) error {
+	dial := s.Dialer
+	if dial == nil {
+		dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		}
+	}
+	conn, err := dial(ctx, addr)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	if conf == nil { // the cluster has no TLS
+		return nil
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	conf = tlsconf.ForHost(tlsconf.Only(conf, tlsconf.RoleMaster), host)
+	conf.NextProtos = []string{"h2"}
+	return tls.Client(conn, conf).HandshakeContext(ctx)
+}
