@@ -6,6 +6,16 @@ include tools/common.mk
 
 build: ## build the static binary bin/hearth
 
+wheel: build venv-tools ## build this machine's Python wheel, which holds that binary, in dist/
+	@rm -f dist/hearth_spark-*.whl
+	@GO=$(GO) deploy/package/wheel.sh bin/hearth dist
+
+# $(call wheel_env,DIRECTORY,REQUIREMENTS) installs a wheel of bin/hearth and other packages in a virtual environment.
+wheel_env = uv=$$(tools/install-python.sh uv)/bin; \
+	$$uv/uv venv --quiet --allow-existing --python $$uv/python $(1); \
+	rm -f $(1)/*.whl; wheel=$$(GO=$(GO) deploy/package/wheel.sh bin/hearth $(1)); \
+	$$uv/uv pip install --quiet --python $(1) --reinstall-package hearth-spark -c tools/python/uv.txt -r $(2) $$wheel
+
 demo: build ## count words on a local cluster while killing the leader and a worker
 	bin/hearth demo
 
@@ -13,9 +23,9 @@ spark-demo: build install-spark ## the same with a PySpark job (SPARK_VERSION=x)
 	@tools/spark-demo.py bin/hearth $(CACHE)/spark/$(SPARK_VERSION)/pyspark
 
 dev: build install-spark venv-tools ## run a cluster with Spark on this machine, until Ctrl-C (SPARK_VERSION=x)
-	@uv=$$(tools/install-python.sh uv); client=$$(tools/install-python.sh connect); \
-		echo "In another terminal, first run: export PATH=$(ROOT)/bin:$$client/bin:\$$PATH"; \
-		PATH=$$uv/bin:$$PATH SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark exec bin/hearth dev
+	@$(call wheel_env,$(CACHE)/dev,tools/python/connect.txt)
+	@echo "In another terminal, first run: . $(CACHE)/dev/bin/activate"
+	@. $(CACHE)/dev/bin/activate; SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark exec hearth dev
 
 ##
 ## Change it:
@@ -68,9 +78,13 @@ lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## check format,
 	@dead="$$($(TOOLS)/deadcode ./cmd/hearth | sed '/^client\//d')"; \
 		if [ -n "$$dead" ]; then echo "hearth never calls these; delete them or move them to tests:" >&2; echo "$$dead" >&2; exit 1; fi
 
+python: build venv-tools ## check the format, style and types of the Python package, and test its wheel
+	@$(call wheel_env,$(CACHE)/python,python/requirements-dev.txt)
+	@umask 022; cd python; PATH=$(CACHE)/python/bin:$$PATH; ruff format --check; ruff check; mypy; pytest --quiet
+
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
-CI_STEPS        := lint generated alerts macos test long e2e-short spark-short
+CI_STEPS        := lint generated alerts macos test long python e2e-short spark-short
 CHECK_ALL_STEPS := $(CI_STEPS) month race e2e-long upgrade spark-long packages
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 

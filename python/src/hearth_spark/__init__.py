@@ -1,0 +1,28 @@
+"""Run Spark notebooks and jobs on a Hearth cluster.
+
+The package runs the `hearth` command of its wheel, so it uses the same cluster: that of a running `hearth dev`, of
+`hearth login`, or of variables such as `HEARTH_MASTERS`. The command's progress and warnings go to `sys.stderr`.
+
+Example:
+    ```python
+    import hearth_spark
+
+    spark = hearth_spark.connect(requirements=".")
+    hearth_spark.submit("jobs/etl.py", args=["2026-12-31"], requirements=".").wait()
+    ```
+"""
+
+from ._connect import connect
+from ._errors import HearthError, JobFailedError, JobNotFoundError, ServerInUseError
+from ._job import Job, get_job, submit
+
+__all__ = [
+    "HearthError",
+    "Job",
+    "JobFailedError",
+    "JobNotFoundError",
+    "ServerInUseError",
+    "connect",
+    "get_job",
+    "submit",
+]

@@ -1,0 +1,106 @@
+"""Runs the hearth command."""
+
+import functools
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from importlib import metadata
+from pathlib import Path
+from typing import IO, Any
+
+from ._errors import HearthError, JobNotFoundError, ServerInUseError
+
+StrPath = str | os.PathLike[str]
+
+# By exit code; see docs/cli.md.
+ERRORS: dict[int, type[Exception]] = {5: ServerInUseError, 124: TimeoutError, 125: JobNotFoundError}
+PREFIX = "hearth: "
+# connect() can often resolve this error, so only the exception reports it.
+IN_USE = re.compile(r"your Spark Connect server \S+ has an open session[^;]*")
+STOP_SECONDS = 5
+
+
+@functools.cache
+def binary() -> Path:
+    """Returns the wheel's own binary. PATH lacks it in a Jupyter kernel, or may have another version."""
+    for file in metadata.files("hearth-spark") or []:
+        path = Path(file.locate())
+        if path.name == "hearth" and path.is_file():
+            return path.resolve()
+    raise HearthError("the hearth command is missing: install the hearth_spark wheel again, in a virtual environment")
+
+
+def flags(**options: object) -> list[str]:
+    """Turns keyword arguments into flags. It skips None, and repeats the flag for each entry of a mapping."""
+    result = []
+    for name, value in options.items():
+        flag = "--" + name.replace("_", "-")
+        if isinstance(value, Mapping):
+            result += [f"{flag}={key}={text(entry)}" for key, entry in value.items()]
+        elif value is not None:
+            result.append(f"{flag}={text(value)}")
+    return result
+
+
+def text(value: object) -> str:
+    """Formats a value as Spark and the command expect it."""
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    return str(value)
+
+
+@contextmanager
+def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[subprocess.Popen[str]]:
+    """Starts the command, and stops it when the block ends, as it does after Ctrl-C."""
+    path = os.pathsep.join([*os.get_exec_path(), str(binary().parent)])  # uv is beside the binary
+    with subprocess.Popen(
+        [binary(), *args],
+        stdin=subprocess.DEVNULL,
+        stdout=stdout,
+        stderr=stderr,
+        env={**os.environ, "PATH": path},
+        encoding="utf-8",
+        errors="replace",
+    ) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+            try:
+                process.wait(STOP_SECONDS)
+            except subprocess.TimeoutExpired:
+                process.kill()
+
+
+def call(command: str, *args: str) -> Any:
+    """Returns the JSON output of a command, and copies its messages to sys.stderr, which a notebook shows.
+
+    A command with output has succeeded, because the exit code of `hearth wait` is that of the job.
+    """
+    argv = [*command.split(), "--output=json", *args]
+    with tempfile.TemporaryFile() as stdout, started(argv, stdout, subprocess.PIPE) as process:
+        assert process.stderr
+        messages = []
+        for line in process.stderr:
+            messages.append(line)
+            if not IN_USE.search(line):
+                print(line, end="", file=sys.stderr, flush=True)
+        exit_code = process.wait()
+        stdout.seek(0)
+        output = stdout.read()
+    if not output:
+        raise error(exit_code, messages)
+    return json.loads(output)
+
+
+def error(exit_code: int, messages: list[str]) -> Exception:
+    """Returns the exception for a command that has failed."""
+    message = "".join(line.removeprefix(PREFIX) for line in messages).strip()
+    return ERRORS.get(exit_code, HearthError)(message or f"hearth has exited with code {exit_code}")

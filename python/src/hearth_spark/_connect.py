@@ -1,0 +1,119 @@
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Mapping
+from importlib import metadata
+from typing import TYPE_CHECKING, Any
+
+from . import _cli
+from ._cli import StrPath
+from ._errors import HearthError, ServerInUseError
+
+if TYPE_CHECKING:
+    from pyspark.sql import SparkSession
+
+    from ._session import Session
+
+OWN_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+
+# This process's session. Without it, a notebook's earlier cell would look like another notebook.
+_current: Session | None = None
+
+
+def connect(
+    *,
+    requirements: StrPath | None = None,
+    secrets: Mapping[str, str] | None = None,
+    conf: Mapping[str, object] | None = None,
+    queue: str | None = None,
+    python: str | None = None,
+    restart: bool = False,
+) -> SparkSession:
+    """Returns a session on your Spark Connect server, and starts the server if necessary.
+
+    All your notebooks share one server. The cluster saves the settings that you pass, so an argument that you omit
+    keeps its last value, and an empty value removes it. If the settings or your project's code have changed, this
+    process's session ends and the server is replaced. Otherwise a second call returns the same session.
+
+    The session and its streaming queries end when Python exits. Do not call this from several threads concurrently.
+
+    Args:
+        requirements: A project's directory, a requirements file or a `pylock.toml`, for your UDFs.
+        secrets: For each environment variable, the name of a secret from `hearth secret set`.
+        conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`.
+        queue: The queue to run in.
+        python: The server's Python version. The default is that of this process, which UDFs need.
+            Pass `""` to accept the workers' own version.
+        restart: Whether to replace the server in any case, which ends the sessions of your other notebooks.
+
+    Returns:
+        An ordinary Spark Connect session, which moves to another master if its master fails.
+
+    Raises:
+        ServerInUseError: The server has other settings, and another notebook has a session on it.
+        HearthError: The server cannot start, or PySpark is missing or has another version than the server.
+            The message has the reason, or the `pip` command to run.
+
+    Example:
+        ```python
+        spark = hearth_spark.connect(requirements=".", conf={"spark.executor.memory": "8g"})
+        spark.range(5).show()
+        ```
+    """
+    if requirements and python is None:
+        python = OWN_PYTHON
+    secret = "" if secrets == {} else secrets  # an empty flag clears the saved list
+    flags = _cli.flags(requirements=requirements, python=python, secret=secret, conf=conf, queue=queue)
+    session = _open(_start_server("restart" if restart else "start", flags))
+    # A server that is given a version loses the libraries of its hosts, so first see whether it needs one.
+    if python is None and session.has_other_python():
+        print(f"hearth: the server has another Python version; asking for {OWN_PYTHON}", file=sys.stderr)
+        session = _open(_start_server("start", _cli.flags(python=OWN_PYTHON)))
+    return session.spark
+
+
+def _start_server(command: str, flags: list[str]) -> Any:
+    global _current
+    try:
+        return _cli.call("spark connect " + command, "--wait", *flags)
+    except ServerInUseError as error:
+        if _current is None:
+            problem = _cli.IN_USE.search(str(error))
+            advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
+            raise ServerInUseError(f"{problem[0] if problem else error}. {advice}") from None
+    _current.close()  # it may be the only session
+    _current = None
+    return _start_server(command, flags)
+
+
+def _open(server: Any) -> Session:
+    global _current
+    check_client(server["connection"]["spark_series"])
+    from ._session import Session  # only connect() needs PySpark
+
+    if _current is not None:
+        if _current.job == server["job"] and _current.works():
+            return _current
+        _current.close(release=False)
+    _current = Session(server["job"], server["connection"])
+    _current.register()
+    return _current
+
+
+def check_client(series: str) -> None:
+    """Raises an error with a pip command, unless this process has a client for a Spark series such as 4.1."""
+    try:
+        import pyspark
+
+        if pyspark.__version__.startswith(series + "."):
+            import pyspark.sql.connect.session  # checks for pandas, PyArrow and gRPC
+
+            return
+        problem = f"this Python has PySpark {pyspark.__version__}"
+    except ImportError as error:
+        problem = f"this Python cannot import its client ({error})"
+    # The two distributions overwrite each other's files, so keep the one that is installed.
+    package = "pyspark[connect]" if list(metadata.distributions(name="pyspark")) else "pyspark-client"
+    command = shlex.join([sys.executable, "-m", "pip", "install", f"{package}=={series}.*", "pandas<3"])
+    raise HearthError(f"your server runs Spark {series}, but {problem}. Run this, and restart Python:\n  {command}")

@@ -1,0 +1,51 @@
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partialmethod
+from typing import Any
+
+import grpc
+
+
+class FailoverChannel:
+    """The part of grpc.Channel that PySpark uses, over one channel for each master.
+
+    After a call has failed with UNAVAILABLE, later calls go to the next master. PySpark retries that call, and
+    reattaches to its query. One gRPC channel can have several addresses too, but it verifies all certificates against
+    one name, and the masters need not share a name.
+    """
+
+    def __init__(self, channels: list[grpc.Channel]) -> None:
+        self._channels = channels
+        self._current = 0
+
+    def _method(self, kind: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
+        methods = [getattr(channel, kind)(*args, **kwargs) for channel in self._channels]
+
+        def call(request: Any, **options: Any) -> Any:
+            master = self._current
+            with self._watch(master):
+                response = methods[master](request, **options)
+            return self._watch_stream(master, response) if kind == "unary_stream" else response
+
+        return call
+
+    unary_unary = partialmethod(_method, "unary_unary")
+    unary_stream = partialmethod(_method, "unary_stream")
+    stream_unary = partialmethod(_method, "stream_unary")
+
+    @contextmanager
+    def _watch(self, master: int) -> Iterator[None]:
+        try:
+            yield
+        except grpc.RpcError as error:
+            if error.code() == grpc.StatusCode.UNAVAILABLE and master == self._current:
+                self._current = (master + 1) % len(self._channels)
+            raise
+
+    def _watch_stream(self, master: int, responses: Iterator[Any]) -> Iterator[Any]:
+        with self._watch(master):
+            yield from responses
+
+    def close(self) -> None:
+        for channel in self._channels:
+            channel.close()

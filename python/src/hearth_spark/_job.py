@@ -1,0 +1,163 @@
+import subprocess
+from collections.abc import Generator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from . import _cli
+from ._cli import StrPath
+from ._errors import JobFailedError
+
+
+@dataclass(frozen=True)
+class Job:
+    """A job on the cluster, from `submit` or `get_job`. It keeps running when your program exits.
+
+    Every property and method asks the cluster, and raises `HearthError` if that fails.
+
+    Attributes:
+        id: The job's ID, such as `driver-20261130061500-0003`.
+
+    Example:
+        ```python
+        job = hearth_spark.submit("jobs/etl.py")
+        for line in job.logs(follow=True):
+            print(line)
+        job.wait()
+        ```
+    """
+
+    id: str
+
+    @property
+    def state(self) -> str:
+        """`WAITING` or `RUNNING`, and then `FINISHED`, `FAILED`, `KILLED` or `UNKNOWN`."""
+        return str(self.info()["state"])
+
+    @property
+    def url(self) -> str:
+        """The job's page in the web UI, or an empty string if the web UI is off."""
+        return str(_cli.call("job show", "--url", "--", self.id)["url"])
+
+    def info(self) -> dict[str, Any]:
+        """Returns the output of `hearth job show -o json`, with keys such as `reason` and `exit_code`."""
+        return dict(_cli.call("job show", "--", self.id))
+
+    def wait(self, timeout: float | None = None) -> None:
+        """Waits until the job has finished, including its retries. A timeout or Ctrl-C leaves the job running.
+
+        Args:
+            timeout: The limit in seconds, which is raised to at least one. By default there is none.
+
+        Raises:
+            JobFailedError: The job has failed or was killed. The message has the reason.
+            TimeoutError: The job is still active after `timeout`.
+        """
+        limit = None if timeout is None else f"{max(timeout, 1):.3f}s"
+        job = _cli.call("wait", *_cli.flags(timeout=limit), "--", self.id)
+        if job["state"] != "FINISHED":
+            raise JobFailedError(f"job {self.id} {job['state']}: {job['reason']}")
+
+    def logs(self, *, follow: bool = False) -> Generator[str, None, None]:
+        """Reads the driver's stdout and stderr from their beginning.
+
+        Args:
+            follow: Whether to wait for more output until the job has ended.
+
+        Yields:
+            Lines without their line breaks. Hearth's own notices start with `hearth:`.
+
+        Raises:
+            HearthError: Some of the output is missing. The rest has been yielded.
+        """
+        args = ["logs", *_cli.flags(follow=follow), "--", self.id]
+        with _cli.started(args, subprocess.PIPE, subprocess.STDOUT) as process:
+            assert process.stdout
+            last_message = ""
+            for line in process.stdout:
+                if line.startswith(_cli.PREFIX):
+                    last_message = line
+                yield line.removesuffix("\n")
+            if process.wait() != 0:
+                raise _cli.error(process.returncode, [last_message])
+
+    def kill(self) -> None:
+        """Kills the job, and waits until its processes have exited. It does nothing if the job has already ended."""
+        _cli.call("kill", "--wait", "--", self.id)
+
+
+def submit(
+    application: StrPath,
+    args: Sequence[object] = (),
+    *,
+    name: str | None = None,
+    requirements: StrPath | None = None,
+    python: str | None = None,
+    secrets: Mapping[str, str] | None = None,
+    env: Mapping[str, object] | None = None,
+    conf: Mapping[str, object] | None = None,
+    queue: str | None = None,
+    flags: Sequence[StrPath] = (),
+) -> Job:
+    """Uploads a Spark application and submits it as a job, without waiting for it to start.
+
+    Args:
+        application: A local Python file or jar, or a URL that the workers can read.
+        args: The application's arguments, which are converted with `str`.
+        name: The job's name. The default is the file's name.
+        requirements: A project's directory, a requirements file or a `pylock.toml`.
+        python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
+        secrets: For each environment variable, the name of a secret from `hearth secret set`.
+        env: Environment variables of the driver.
+        conf: Spark properties, such as `{"spark.executor.memory": "8g"}`.
+        queue: The queue to run in.
+        flags: Other flags of `hearth spark submit`, such as `["--retries", "2"]`, except `--schedule` and those
+            for waiting and output.
+
+    Returns:
+        The new job.
+
+    Raises:
+        HearthError: An argument is invalid, or the cluster is unreachable or refuses the job.
+        TypeError: `args` or `flags` is one string instead of a list.
+
+    Example:
+        ```python
+        job = hearth_spark.submit("jobs/etl.py", ["2026-12-31"], requirements=".", secrets={"DB_PASSWORD": "shop-db"})
+        job.wait()
+        ```
+    """
+    if isinstance(args, str) or isinstance(flags, str):
+        raise TypeError("args and flags must be lists, with one entry for each word")
+    options = _cli.flags(
+        detach=True,
+        name=name,
+        requirements=requirements,
+        python=python,
+        secret=secrets,
+        env=env,
+        conf=conf,
+        queue=queue,
+    )
+    options += map(_cli.text, flags)
+    job = _cli.call("spark submit", *options, "--", _cli.text(application), *map(str, args))
+    return Job(job["id"])
+
+
+def get_job(id_or_name: str) -> Job:
+    """Finds a job that is active or in the history.
+
+    Args:
+        id_or_name: A job's ID, or a name, which means your latest job of that name.
+
+    Returns:
+        The job.
+
+    Raises:
+        JobNotFoundError: There is no such job.
+
+    Example:
+        ```python
+        hearth_spark.get_job("nightly").kill()
+        ```
+    """
+    return Job(_cli.call("job show", "--", id_or_name)["id"])

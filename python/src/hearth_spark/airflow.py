@@ -1,0 +1,146 @@
+"""An operator for Airflow 3, which the wheel's extra `airflow` installs."""
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from airflow.sdk import BaseOperator, Context
+
+from . import _cli
+from ._cli import StrPath
+from ._errors import HearthError, JobNotFoundError
+from ._job import Job, get_job, submit
+
+__all__ = ["HearthSparkOperator"]
+
+# Airflow raises a task's max_tries when the task is cleared, but not for a retry. A job records the value in this
+# variable, so that a retry does not mistake a job from before the clearing for its own.
+_MAX_TRIES = "AIRFLOW_MAX_TRIES"
+
+
+class HearthSparkOperator(BaseOperator):
+    """Runs a Spark application on Hearth, copies its output to the task's log, and kills it with the task.
+
+    If Airflow loses the task's process, the retry attaches to the job, or succeeds if the job has finished meanwhile.
+    A retry after a failed job submits a new one, and so does a cleared task. Two jobs of one task instance never run
+    concurrently. The arguments are those of `hearth_spark.submit`, and all of them are templated.
+
+    Args:
+        application: A Python file or jar on Airflow's worker, or a URL that Hearth's workers can read.
+        args: The application's arguments.
+        requirements: A project's directory, a requirements file or a `pylock.toml`.
+        python: A Python version such as `"3.12"`.
+        secrets: For each environment variable, the name of a Hearth secret.
+        env: Environment variables of the driver.
+        conf: Spark properties.
+        hearth_queue: Hearth's queue, because `queue` is Airflow's.
+        flags: Other flags of `hearth spark submit`, except `--name`, with which a retry finds the job.
+        **kwargs: Arguments of Airflow's `BaseOperator`, such as `task_id` and `retries`.
+
+    Example:
+        ```python
+        HearthSparkOperator(task_id="etl", application="/srv/shop/jobs/etl.py", args=["{{ ds }}"], retries=2)
+        ```
+    """
+
+    template_fields = (
+        "application",
+        "args",
+        "requirements",
+        "python",
+        "secrets",
+        "env",
+        "conf",
+        "hearth_queue",
+        "flags",
+    )
+
+    def __init__(
+        self,
+        *,
+        application: StrPath,
+        args: Sequence[object] = (),
+        requirements: StrPath | None = None,
+        python: str | None = None,
+        secrets: Mapping[str, str] | None = None,
+        env: Mapping[str, object] | None = None,
+        conf: Mapping[str, object] | None = None,
+        hearth_queue: str | None = None,
+        flags: Sequence[StrPath] = (),
+        **kwargs: Any,
+    ) -> None:
+        super().__init__(**kwargs)
+        self.application = application
+        self.args = args
+        self.requirements = requirements
+        self.python = python
+        self.secrets = secrets
+        self.env = env
+        self.conf = conf
+        self.hearth_queue = hearth_queue
+        self.flags = flags
+        self._job: Job | None = None
+        self._killed = False
+
+    def execute(self, context: Context) -> str:
+        """Runs the job, and returns its ID as the task's XCom.
+
+        Raises:
+            JobFailedError: The job has failed or was killed.
+            HearthError: The cluster is unreachable or refuses the job.
+        """
+        job = self._job = self._attach(context["ti"]) or self._submit(context["ti"])
+        if self._killed:  # during the submission, when on_kill had no ID yet
+            job.kill()
+        try:
+            self.log.info("The job's page is %s", job.url)
+            for line in job.logs(follow=True):
+                self.log.info("%s", line)
+        except HearthError as error:  # the job may still succeed
+            self.log.warning("The job's log is incomplete: %s", error)
+        job.wait()
+        return job.id
+
+    def on_kill(self) -> None:
+        """Kills the job. Airflow calls this when it stops the task, or when the task times out."""
+        self._killed = True
+        if self._job is not None:
+            self._job.kill()
+
+    def _attach(self, instance: Any) -> Job | None:
+        """Returns the job of an earlier try, if it has succeeded or still can."""
+        if instance.try_number <= 1:
+            return None
+        try:
+            job = get_job(_job_name(instance))
+            if job.state not in ("WAITING", "RUNNING", "FINISHED"):
+                return None
+            submission = _cli.call("job show", "--submission", job.id)
+        except JobNotFoundError:
+            return None
+        if f"{_MAX_TRIES}={instance.max_tries}" not in submission["env"]:
+            return None
+        self.log.info("Attached to %s, which an earlier try has submitted", job.id)
+        return job
+
+    def _submit(self, instance: Any) -> Job:
+        job = submit(
+            self.application,
+            self.args,
+            requirements=self.requirements,
+            python=self.python,
+            secrets=self.secrets,
+            env={**(self.env or {}), _MAX_TRIES: instance.max_tries},
+            conf=self.conf,
+            queue=self.hearth_queue,
+            flags=[*self.flags, "--name", _job_name(instance), "--replace"],
+        )
+        self.log.info("Submitted %s", job.id)
+        return job
+
+
+def _job_name(instance: Any) -> str:
+    """Returns a name that all tries of a task instance share, and that no other instance has."""
+    key = (instance.dag_id, instance.task_id, instance.run_id, instance.map_index)
+    digest = hashlib.sha256(repr(key).encode()).hexdigest()
+    return f"{instance.dag_id:.30}.{instance.task_id:.30}.{digest:.12}"

@@ -1,0 +1,44 @@
+"""Which job a try uses. TestSparkTools_AirflowOperator runs the operator in a real Airflow."""
+
+import importlib
+import logging
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+import hearth_spark
+
+
+@pytest.fixture
+def airflow(monkeypatch):
+    base = type("BaseOperator", (), {"log": logging.getLogger()})
+    monkeypatch.setitem(sys.modules, "airflow.sdk", SimpleNamespace(BaseOperator=base, Context=dict))
+    return importlib.import_module("hearth_spark.airflow")
+
+
+def retry(**changes):
+    fields = {"dag_id": "shop", "task_id": "etl", "run_id": "monday", "map_index": -1, "try_number": 2, "max_tries": 1}
+    return SimpleNamespace(**fields | changes)
+
+
+def test_only_a_retry_of_the_same_instance_takes_a_finished_job(airflow, shell_job):
+    job = shell_job("true", "--name", airflow._job_name(retry()), "--env=AIRFLOW_MAX_TRIES=1")
+    job.wait()
+    operator = airflow.HearthSparkOperator(application="unused.py")
+    assert operator.execute({"ti": retry()}) == job.id
+    for other in [retry(run_id="tuesday"), retry(map_index=0), retry(max_tries=3), retry(try_number=1)]:
+        assert operator._attach(other) is None
+
+
+def test_a_task_that_is_stopped_while_it_submits_kills_its_job(airflow, script):
+    operator = airflow.HearthSparkOperator(application=script)
+    operator.on_kill()
+    with pytest.raises(hearth_spark.JobFailedError, match="KILLED"):
+        operator.execute({"ti": retry(run_id="stopped")})
+
+
+def test_a_new_job_replaces_that_of_a_lost_try(airflow, script):
+    job = airflow.HearthSparkOperator(application=script)._submit(retry(run_id="cleared"))
+    assert job.info()["replace"]
+    job.kill()

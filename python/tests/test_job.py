@@ -1,0 +1,76 @@
+import subprocess
+
+import pytest
+
+import hearth_spark
+from hearth_spark import _cli
+
+
+@pytest.fixture
+def children(monkeypatch):
+    started = []
+
+    class Recorded(subprocess.Popen):
+        def __enter__(self):
+            started.append(self)
+            return self
+
+    monkeypatch.setattr(subprocess, "Popen", Recorded)
+    return started
+
+
+def test_submit_passes_its_arguments_and_shows_warnings(script, capsys):
+    job = hearth_spark.submit(
+        script, ["--wait", "a b", 3], name="-etl", env={"A": "1,2"}, conf={"spark.a": True}, flags=["--num-executors=2"]
+    )
+    assert "warning: --num-executors" in capsys.readouterr().err
+    submission = _cli.call("job show", "--submission", job.id)
+    assert submission["command"][-3:] == ["--wait", "a b", "3"]
+    assert submission["spark_properties"]["spark.a"] == "true"
+    assert "A=1,2" in submission["env"]
+    assert hearth_spark.get_job("-etl") == job
+    assert job.state == "WAITING"
+    assert job.url.startswith("https://127.0.0.1:")
+    assert job.url.endswith("/jobs/" + job.id)
+    job.kill()
+
+
+def test_errors_name_the_problem(script):
+    with pytest.raises(hearth_spark.HearthError, match="secret for PASSWORD"):
+        hearth_spark.submit(script, secrets={"PASSWORD": "no-such-secret"})
+    with pytest.raises(hearth_spark.HearthError, match=r"(?s)missing\.py.*missing\.jar"):
+        hearth_spark.submit("missing.py", flags=["--jars=missing.jar"])
+    with pytest.raises(TypeError, match="lists"):
+        hearth_spark.submit(script, "2026-12-31")
+    with pytest.raises(hearth_spark.JobNotFoundError, match="nightly"):
+        hearth_spark.get_job("nightly")
+    with pytest.raises(hearth_spark.JobNotFoundError, match="nightly"):
+        list(hearth_spark.Job("nightly").logs())
+
+
+def test_logs_have_both_streams(shell_job):
+    job = shell_job(r"printf 'out\377\n'; echo err >&2")
+    job.wait()
+    assert {"out\N{REPLACEMENT CHARACTER}", "err"} <= set(job.logs())
+
+
+@pytest.mark.parametrize("code", [1, 124, 125])
+def test_wait_does_not_mistake_the_exit_code_of_a_job_for_its_own(shell_job, code):
+    with pytest.raises(hearth_spark.JobFailedError, match=f"FAILED: .*{code}"):
+        shell_job(f"exit {code}").wait()
+
+
+def test_giving_up_leaves_the_job_and_no_child(shell_job, children):
+    job = shell_job("echo started; exec sleep 600")
+    assert "started" in job.logs(follow=True)
+    with pytest.raises(TimeoutError, match=job.id):
+        job.wait(timeout=1)
+    with pytest.raises(KeyboardInterrupt), _cli.started(["wait", job.id], subprocess.PIPE, subprocess.PIPE):
+        raise KeyboardInterrupt
+    assert all(child.returncode is not None for child in children)
+    assert job.state == "RUNNING"
+
+    job.kill()
+    job.kill()
+    with pytest.raises(hearth_spark.JobFailedError, match="KILLED"):
+        job.wait()
