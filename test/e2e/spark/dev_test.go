@@ -24,13 +24,14 @@ print("length", sc.parallelize([0], 1).map(lambda _: len(os.environ["DB_PASSWORD
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		u := e2e.NewDevUser(t, "PYTHONPATH="+filepath.Dir(s.Home))
 		dev := u.Start(t)
-		cell := dev.AwaitLog(t, `(?s)import os, pathlib.*show\(\)`)[0]
+		cell := dev.AwaitLog(t, `(?s)import hearth_spark.*show\(\)`)[0]
 		for name, text := range map[string]string{"cell.py": cell, "etl.py": job} {
 			if err := os.WriteFile(filepath.Join(u.Home, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		notebook := e2e.StartLogged(t, "notebook", []string{"HOME=" + u.Home}, e2e.ConnectPython(t), u.Home+"/cell.py")
+		notebook := e2e.StartLogged(t, "notebook", []string{"HOME=" + u.Home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="}, "bash", "-euc",
+			wheelScript(t, u.Home, "connect")+"~/venv/bin/python ~/cell.py")
 		if out := notebook.Succeed(t); !strings.Contains(out, "|  4|") {
 			t.Errorf("the cell has printed %q, want five rows", out)
 		}

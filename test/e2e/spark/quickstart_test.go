@@ -63,14 +63,16 @@ func TestSparkDeployment_QuickstartWithoutRoot(t *testing.T) {
 func TestSparkDeployment_QuickstartNotebook(t *testing.T) {
 	testtier.Long(t)
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		python, r := e2e.ConnectPython(t), newGuideRig(t, s)
+		python, r := "venv/bin/python", newGuideRig(t, s)
+		r.client.shell(t, rigOperator, wheelScript(t, r.shared, "connect"))
 		r.operate(t, "cluster", "renew", "prod", "--python-index", e2e.PythonWheels(t))
 		for _, h := range r.hosts {
 			h.shell(t, "root", "! python3 -c 'import pyarrow' 2>/dev/null && ln -s "+e2e.UV(t)+" /usr/bin/uv")
 		}
 		wantMatches(t, r.install(t, installStep, "root", r.hosts...), `ok +Python .* adds pandas`)
-		code := regexp.MustCompile(`(?ms)^import os.*\.show\(\)$`).FindString(r.logIn(t))
-		wantMatches(t, code, "sc://hearth.example.org:15002")
+		login := r.logIn(t)
+		code := regexp.MustCompile(`(?ms)^import hearth_spark.*\.show\(\)$`).FindString(login)
+		wantMatches(t, login, "sc://hearth.example.org:15002")
 		r.client.write(t, "/etc/notebook.py", code+pythonFeatures+connectFeatures)
 		wantMatches(t, e2e.StartLogged(t, "notebook", nil, append(r.client.as(rigOperator), python, "/etc/notebook.py")...).Succeed(t),
 			`\|  4\|`, "features work", "foreachBatch works")
