@@ -73,7 +73,7 @@ var seriesLabel = regexp.MustCompile(`^` + regexp.QuoteMeta(model.SparkLabelPref
 // It reports each new reason for the wait on w, and fails if the server has ended or can never start.
 func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id string) error {
 	const advice = "your properties stay saved until you change them, or run `hearth spark connect restart --reset`"
-	reported := map[api.WhyCode]bool{}
+	reported := map[string]bool{}
 	for {
 		job, why, err := jobAndWhy(ctx, c, id)
 		if err != nil {
@@ -91,18 +91,25 @@ func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id
 		if i := slices.IndexFunc(why.Reasons, func(r api.WhyReason) bool { return r.Never }); i >= 0 {
 			return fmt.Errorf("your Spark Connect server %s cannot start: %s\n%s", id, why.Reasons[i].Text, advice)
 		}
-		reason := api.WhyReason{Text: "Spark is starting"}
-		if len(why.Reasons) > 0 {
-			reason = why.Reasons[0]
-		}
-		if !reported[reason.Code] {
-			reported[reason.Code] = true
-			_, _ = fmt.Fprintf(w, "hearth: waiting for %s: %s\n", id, safetext.Line(reason.Text))
+		if kind, text := connectProgress(job, why); !reported[kind] {
+			reported[kind] = true
+			_, _ = fmt.Fprintf(w, "hearth: waiting for %s: %s\n", id, safetext.Line(text))
 		}
 		if err := retry.Sleep(ctx, connectPoll); err != nil {
 			return fmt.Errorf("your Spark Connect server %s is not ready yet: %w", id, err)
 		}
 	}
+}
+
+// connectProgress says what a server is waiting for. Unlike text, kind does not change as time passes.
+func connectProgress(job api.JobView, why api.Why) (kind, text string) {
+	if build := progressOf(job).pythonBuild(); build != "" {
+		return "python", build
+	}
+	if len(why.Reasons) > 0 {
+		return string(why.Reasons[0].Code), why.Reasons[0].Text
+	}
+	return "spark", "Spark is starting"
 }
 
 func jobAndWhy(ctx context.Context, c *cmdutil.Session, id string) (api.JobView, api.Why, error) {

@@ -58,10 +58,8 @@ func stall(ctx context.Context, c observer, id string) string {
 	}
 	v, err := c.WaitJob(ctx, model.JobID(id), 0)
 	p := progressOf(v)
-	for _, e := range p.executors {
-		if e.State == model.ExecutorLaunching && e.PID == 0 && e.Reason == model.PreparingPython {
-			return e.Reason + " on " + cmp.Or(e.WorkerName, string(e.Worker))
-		}
+	if text := p.pythonBuild(); text != "" {
+		return text
 	}
 	isActive := func(e api.ExecutorView) bool { return !e.Terminal }
 	if err != nil || !p.placed { // awaitPlacement reports on a job that has not started
@@ -77,6 +75,16 @@ func stall(ctx context.Context, c observer, id string) string {
 		return ""
 	}
 	return why.Text
+}
+
+// pythonBuild says where a process waits for its Python environment, or returns "".
+func (p progress) pythonBuild() string {
+	for _, e := range p.executors {
+		if e.State == model.ExecutorLaunching && e.PID == 0 && e.Reason == model.PreparingPython {
+			return e.Reason + " on " + cmp.Or(e.WorkerName, string(e.Worker))
+		}
+	}
+	return ""
 }
 
 // serialized returns streams that are safe for concurrent use. They have one lock, because they may
