@@ -57,7 +57,7 @@ func (r *rig) runPythonGuide(t *testing.T, more string) string {
 	example := e2e.DocBlocks(t, e2e.RepoPath("docs/python-api.md"), "## Start", "python")[0]
 	r.client.write(t, "/etc/example.py", example+"\nprint(*job.logs(), sep='\\n')\n"+more)
 	out := r.inProject(t, "echo swordfish | ~/venv/bin/hearth secret set shop-db; ~/venv/bin/python /etc/example.py").Succeed(t)
-	wantMatches(t, out, "driver: hello DE 2026-12-31", "udf: hello DE", "password: 9")
+	wantMatches(t, out, "driver: hello 1st 2026-12-31", "udf: hello 1st", "password: 9")
 	return out
 }
 
@@ -74,7 +74,7 @@ func TestSparkConnect_WheelOnDev(t *testing.T) {
 		t.Setenv("no_proxy", "")
 		wantMatches(t, r.runPythonGuide(t, `import shop
 from pyspark.sql.functions import col, udf
-print("notebook:", spark.range(0, 1, 1, 1).select(udf(shop.greet)(col("id"))).collect()[0][0])`), "notebook: hello DE")
+print("notebook:", spark.range(0, 1, 1, 1).select(udf(shop.greet)(col("id"))).collect()[0][0])`), "notebook: hello 1st")
 		signalProcess(t, dev.Cmd.Process.Pid, syscall.SIGINT)
 		dev.Succeed(t)
 	})
@@ -86,7 +86,7 @@ func TestSparkConnect_TwoNotebooksOfAProject(t *testing.T) {
 		r.inProject(t, wheelScript(t, r.shared, "jupyter")+e2e.ProjectScript(t, "poetry")+installProject).Succeed(t)
 		r.client.write(t, "/etc/notebooks.py", e2e.ReadText(t, "testdata/two_notebooks.py"))
 		notebooks := r.inProject(t, "~/venv/bin/python /etc/notebooks.py")
-		for _, step := range []string{"hello DE", "hi DE", "kill the master"} {
+		for _, step := range []string{"hello 1st", "hi 1st", "kill the master"} {
 			notebooks.AwaitLog(t, step)
 		}
 		sockets := r.client.shell(t, "root", "ss -Htn state established dport = 15002")
@@ -164,7 +164,7 @@ export AIRFLOW__CORE__{LOAD_EXAMPLES=false,DAGS_ARE_PAUSED_AT_CREATION=false,PAR
 			return pid
 		}
 		endJob := func(code string) { g.client.shell(t, g.user, "cd "+g.shared+"; echo "+code+" >next; mv next gate") }
-		const output = `.*hello DE for \d{4}-`
+		const output = `.*hello 1st for \d{4}-`
 		const submitted = `Submitted (driver-[\d-]+)` + output
 
 		first := awaitTry(1, submitted)[1]

@@ -36,23 +36,23 @@ def edit(greeting):
 
 first, second = Notebook(), Notebook()
 first.run("import os, pyspark.sql.connect.session; before = dict(os.environ)")
-first.run(CELL % "", "waiting for driver-", "hello DE")
+first.run(CELL % "", "waiting for driver-", "hello 1st")
 first.run("print(os.environ.items() ^ before.items())", "set()")
 first.run("print(spark is hearth_spark.connect(requirements='.'))", "True")
-second.run(CELL % "", "hello DE")
+second.run(CELL % "", "hello 1st")
 server = first.server()
 assert second.server() == server
 
 edit("hi")
 first.run(CELL % "", "project code", "restart=True")
 assert second.server() == server
-first.run(CELL % ", restart=True", "hi DE")
-second.run(CELL % "", "hi DE")
+first.run(CELL % ", restart=True", "hi 1st")
+second.run(CELL % "", "hi 1st")
 
 # Neither the session of a kernel that has exited nor the notebook's own session is in the way.
 second.kernel.shutdown_kernel()
 edit("hello")
-first.run(CELL % "", "hello DE")
+first.run(CELL % "", "hello 1st")
 
 first.run("spark.range(0, 7, 1, 1).createTempView('week')")
 input("kill the master\n")
