@@ -38,6 +38,21 @@ def test_a_task_that_is_stopped_while_it_submits_kills_its_job(airflow, script):
         operator.execute({"ti": retry(run_id="stopped")})
 
 
+def test_a_signal_that_also_stops_the_command_leaves_no_job(airflow, script, monkeypatch):
+    operator = airflow.HearthSparkOperator(application=script)
+    jobs = []
+
+    def interrupted_submit(*args, **kwargs):
+        operator.on_kill()
+        jobs.append(hearth_spark.submit(*args, **kwargs))
+        raise hearth_spark.HearthError("interrupted")
+
+    monkeypatch.setattr(airflow, "submit", interrupted_submit)
+    with pytest.raises(hearth_spark.HearthError):
+        operator.execute({"ti": retry(run_id="signaled")})
+    assert jobs[0].state == "KILLED"
+
+
 def test_a_new_job_replaces_that_of_a_lost_try(airflow, script):
     job = airflow.HearthSparkOperator(application=script)._submit(retry(run_id="cleared"))
     assert job.info()["replace"]

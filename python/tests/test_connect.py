@@ -13,7 +13,7 @@ def test_a_server_that_cannot_start_raises_the_reason(cluster):
 
 
 def test_a_missing_client_gets_the_pip_command():
-    with pytest.raises(hearth_spark.HearthError, match=r"pip install 'pyspark-client==4\.1\.\*'"):
+    with pytest.raises(hearth_spark.HearthError, match=r"uv pip install --python .* 'pyspark-client==4\.1\.\*'"):
         check_client("4.1")
 
 

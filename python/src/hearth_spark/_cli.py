@@ -21,7 +21,7 @@ StrPath = str | os.PathLike[str]
 ERRORS: dict[int, type[Exception]] = {5: ServerInUseError, 124: TimeoutError, 125: JobNotFoundError}
 PREFIX = "hearth: "
 # connect() can often resolve this error, so only the exception reports it.
-IN_USE = re.compile(r"your Spark Connect server \S+ has an open session[^;]*")
+IN_USE = re.compile(r"your Spark Connect server \S+ [^,]*, and differs in[^;]*")
 STOP_SECONDS = 5
 
 

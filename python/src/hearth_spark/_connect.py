@@ -3,7 +3,7 @@ from __future__ import annotations
 import shlex
 import sys
 from collections.abc import Mapping
-from importlib import metadata
+from importlib import metadata, util
 from typing import TYPE_CHECKING, Any
 
 from . import _cli
@@ -78,7 +78,7 @@ def _start_server(command: str, flags: list[str]) -> Any:
     try:
         return _cli.call("spark connect " + command, "--wait", *flags)
     except ServerInUseError as error:
-        if _current is None:
+        if _current is None or "has 1 open session" not in str(error):
             problem = _cli.IN_USE.search(str(error))
             advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
             raise ServerInUseError(f"{problem[0] if problem else error}. {advice}") from None
@@ -115,5 +115,8 @@ def check_client(series: str) -> None:
         problem = f"this Python cannot import its client ({error})"
     # The two distributions overwrite each other's files, so keep the one that is installed.
     package = "pyspark[connect]" if list(metadata.distributions(name="pyspark")) else "pyspark-client"
-    command = shlex.join([sys.executable, "-m", "pip", "install", f"{package}=={series}.*", "pandas<3"])
+    install = [sys.executable, "-m", "pip", "install"]
+    if util.find_spec("pip") is None:  # as in the environments of uv
+        install = ["uv", "pip", "install", "--python", sys.executable]
+    command = shlex.join([*install, f"{package}=={series}.*", "pandas<3"])
     raise HearthError(f"your server runs Spark {series}, but {problem}. Run this, and restart Python:\n  {command}")

@@ -23,6 +23,8 @@ CHANNEL_OPTIONS = [
     # These notice within 15 seconds that a master's host has lost power.
     ("grpc.keepalive_time_ms", 10_000),
     ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.http2.ping_timeout_ms", 5_000),
+    ("grpc.http2.max_pings_without_data", 0),
 ]
 
 

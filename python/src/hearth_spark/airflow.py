@@ -2,6 +2,7 @@
 
 import hashlib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from airflow.sdk import BaseOperator, Context
@@ -79,7 +80,7 @@ class HearthSparkOperator(BaseOperator):
         self.conf = conf
         self.hearth_queue = hearth_queue
         self.flags = flags
-        self._job: Job | None = None
+        self._job_name = ""
         self._killed = False
 
     def execute(self, context: Context) -> str:
@@ -89,9 +90,12 @@ class HearthSparkOperator(BaseOperator):
             JobFailedError: The job has failed or was killed.
             HearthError: The cluster is unreachable or refuses the job.
         """
-        job = self._job = self._attach(context["ti"]) or self._submit(context["ti"])
-        if self._killed:  # during the submission, when on_kill had no ID yet
-            job.kill()
+        self._job_name = _job_name(context["ti"])
+        try:
+            job = self._attach(context["ti"]) or self._submit(context["ti"])
+        finally:
+            if self._killed:  # the job may have been accepted since, even if the signal has stopped the command
+                self.on_kill()
         try:
             self.log.info("The job's page is %s", job.url)
             for line in job.logs(follow=True):
@@ -104,8 +108,9 @@ class HearthSparkOperator(BaseOperator):
     def on_kill(self) -> None:
         """Kills the job. Airflow calls this when it stops the task, or when the task times out."""
         self._killed = True
-        if self._job is not None:
-            self._job.kill()
+        if self._job_name:
+            with suppress(JobNotFoundError):
+                get_job(self._job_name).kill()
 
     def _attach(self, instance: Any) -> Job | None:
         """Returns the job of an earlier try, if it has succeeded or still can."""

@@ -45,7 +45,7 @@ assert second.server() == server
 
 edit("hi")
 first.run(CELL % "", "project code", "restart=True")
-assert second.server() == server
+assert first.server() == second.server() == server
 first.run(CELL % ", restart=True", "hi 1st")
 second.run(CELL % "", "hi 1st")
 
