@@ -33,6 +33,8 @@ func machineTag() string {
 	id, _ := os.ReadFile("/etc/machine-id")
 	if len(id) == 0 { // as in most containers
 		id, _ = os.ReadFile("/proc/sys/kernel/random/boot_id") // macOS has neither, but also no `hearth dev`
+		host, _ := os.Hostname()                               // the containers of one host share its boot ID
+		id = append(id, host...)
 	}
 	sum := sha256.Sum256(append(id, "hearth dev"...))
 	return hex.EncodeToString(sum[:4])

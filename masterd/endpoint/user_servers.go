@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -27,12 +28,14 @@ type UserServerService struct {
 	Leader    Leader
 	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
 	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
-	// HasSessions reports whether a client has a session on a Spark Connect server. It may block for seconds.
-	HasSessions func(context.Context, model.JobID) (bool, error)
+	// CountSessions counts the sessions on a Spark Connect server, if that is ready for calls. It may block for seconds.
+	CountSessions func(context.Context, model.JobID) (n int, ready bool, err error)
 	// HistorySpec returns the driver of an application's History Server.
 	HistorySpec func(*model.HistoryRecord) (model.JobSpec, error)
 	Cluster     *ClusterService
 	CatchUp     func(context.Context) error
+
+	changing sync.Map // has the owners for whom a request with properties is in flight
 }
 
 var _ rpc.UserServerService = (*UserServerService)(nil)
@@ -44,8 +47,16 @@ func (s *UserServerService) StartConnectServer(
 	if !s.Leader.Leading() { // a new leader may not have applied the saved properties yet
 		return api.SubmitJobResponse{}, s.Leader.NotLeader()
 	}
+	owner := auth.CallerOf(ctx).QualifiedName()
+	if len(req.Properties) > 0 { // two notebooks that start together must not both replace the server
+		if _, busy := s.changing.LoadOrStore(owner, true); busy {
+			return api.SubmitJobResponse{}, fmt.Errorf(
+				"%w: another request is changing your Spark Connect server", model.ErrUnavailable)
+		}
+		defer s.changing.Delete(owner)
+	}
 	props := map[string]string{}
-	saved, hadServer := s.View().UserServer(auth.CallerOf(ctx).QualifiedName())
+	saved, hadServer := s.View().UserServer(owner)
 	if hadServer && !req.ResetProperties {
 		maps.Copy(props, saved.Properties)
 	}
@@ -78,7 +89,7 @@ func (s *UserServerService) StartConnectServer(
 }
 
 // mustReplace reports whether a user's server, if there is one, has other properties than wanted. saved may be nil.
-// The error wraps model.ErrConflict if replacing the server would end a session.
+// The error wraps model.ErrConflict if replacing the server would disturb another notebook.
 func (s *UserServerService) mustReplace(
 	ctx context.Context, saved *model.UserServer, wanted map[string]string,
 ) (bool, error) {
@@ -88,12 +99,20 @@ func (s *UserServerService) mustReplace(
 	if maps.Equal(saved.Properties, wanted) {
 		return false, nil
 	}
-	inUse, err := s.HasSessions(ctx, saved.Driver)
-	if inUse {
-		return false, fmt.Errorf("%w: your Spark Connect server %s has an open session, and differs in: %s",
-			model.ErrConflict, saved.Driver, strings.Join(differences(saved.Properties, wanted), ", "))
+	sessions, ready, err := s.CountSessions(ctx, saved.Driver)
+	d, exists := s.View().Job(saved.Driver)
+	starting := exists && !ready && !d.Queued() && !d.Killing
+	var use string
+	switch {
+	case sessions > 0:
+		use = "has " + model.Plural(sessions, "open session")
+	case starting && len(saved.Properties) > 0: // one without properties may only be warming up
+		use = "is starting for an earlier request"
+	default:
+		return true, err
 	}
-	return true, err
+	return false, fmt.Errorf("%w: your Spark Connect server %s %s, and differs in: %s",
+		model.ErrConflict, saved.Driver, use, strings.Join(differences(saved.Properties, wanted), ", "))
 }
 
 // differences names the properties whose values differ. It omits the values, which may be long or private.

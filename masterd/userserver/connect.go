@@ -29,24 +29,24 @@ func (m *Manager) ConnectSpec(user string, properties map[string]string) (model.
 	return m.cfg.Connect.Spec(user, properties, m.deps.Site())
 }
 
-// HasSessions reports whether a client has a session on a Spark Connect server. A streaming query belongs to a session.
-// It waits for the response to the next heartbeat, because a client may have come or gone since the last one. The error
+// CountSessions returns the number of sessions on a Spark Connect server, and false if the server takes no calls. It
+// waits for the response to the next heartbeat, because a client may have come or gone since the last one. The error
 // wraps model.ErrUnavailable if the server does not respond.
-func (m *Manager) HasSessions(ctx context.Context, id model.JobID) (bool, error) {
+func (m *Manager) CountSessions(ctx context.Context, id model.JobID) (n int, ready bool, err error) {
 	asked := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	for m.ConnectCluster().Server(id).Addr != "" {
 		if activity, ok := m.activity.since(id, asked); ok {
-			return activity.Sessions, nil
+			return activity.Sessions, true, nil
 		}
 		limit.TurnFrom(ctx).End() // other users' requests must not wait for this server
 		if retry.Sleep(ctx, reportPoll) != nil {
-			return false, fmt.Errorf("%w: your Spark Connect server %s does not say whether it is in use; "+
+			return 0, true, fmt.Errorf("%w: your Spark Connect server %s does not say whether it is in use; "+
 				"`hearth spark connect restart` replaces it anyway", model.ErrUnavailable, id)
 		}
 	}
-	return false, nil
+	return 0, false, nil
 }
 
 // ConnectCluster returns the cluster as this master's Spark Connect proxy needs to see it.

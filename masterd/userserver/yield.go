@@ -78,7 +78,7 @@ func (m *Manager) Yield(v *fsm.View) *preempt.Yield {
 		switch {
 		case activity.Yielded != "":
 			yielded = append(yielded, d.Ref())
-		case activity.Sessions && v.Settings().Queue(d.Spec.QueueName()).Protected:
+		case activity.Sessions > 0 && v.Settings().Queue(d.Spec.QueueName()).Protected:
 			// In a queue that is not preemptible, open sessions keep their server and its executors.
 		case activity.Idle > 0 || m.abandoned(v, d):
 			candidates = append(candidates, m.yieldCandidates(v, d, activity)...)
@@ -134,7 +134,7 @@ type yieldCandidate struct {
 func (m *Manager) yieldCandidates(v *fsm.View, d *model.Job, activity connect.Activity) (out []yieldCandidate) {
 	add := func(process model.ExecutorRef, loss, lossWithSessions yieldLoss) {
 		c := yieldCandidate{Idle: preempt.Idle{Process: process, Driver: d.ID}, loss: loss, idleFor: activity.Idle}
-		if activity.Sessions {
+		if activity.Sessions > 0 {
 			c.loss = lossWithSessions
 			c.LeftMs = max(m.yieldAfter(process)-activity.Idle, 0).Milliseconds()
 		}

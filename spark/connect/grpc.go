@@ -52,7 +52,7 @@ const sessionChanged = "INVALID_HANDLE.SESSION_CHANGED"
 var errSessionEnded = errors.New("[" + sessionChanged + "] this session has ended with your Spark Connect server, " +
 	"which was idle, " +
 	"had to leave its worker or Spark release, was stopped or has failed (see `hearth job list --all`): " +
-	"call getOrCreate() for a new one")
+	"call hearth_spark.connect() or getOrCreate() for a new one")
 
 // interrupted explains why a call to a server has ended with err.
 func interrupted(call *http.Request, err error) error {

@@ -42,8 +42,8 @@ type Activity struct {
 	// Idle is the time since the last call, query or streaming query. It is 0 for the first three seconds, and
 	// while a new server expects its first call.
 	Idle time.Duration
-	// Sessions is set if a session is open.
-	Sessions bool
+	// Sessions counts the open sessions.
+	Sessions int
 	// Yielded is the Reason of the Yield since which the server refuses all calls and waits to be killed.
 	Yielded string
 }
@@ -51,9 +51,13 @@ type Activity struct {
 // activityOf parses a response, which has only headers and the status ABORTED. The user's code can forge it.
 func activityOf(h http.Header) Activity {
 	idle, _ := time.ParseDuration(h.Get("Hearth-Idle"))
+	sessions, err := strconv.Atoi(h.Get("Hearth-Sessions"))
+	if err != nil {
+		sessions = 1 // the server may be in use
+	}
 	return Activity{
 		Idle:     idle,
-		Sessions: h.Get("Hearth-Sessions") != "false",
+		Sessions: sessions,
 		Yielded:  model.TrimReason(safetext.ASCII(h.Get("Hearth-Yielded"))),
 	}
 }

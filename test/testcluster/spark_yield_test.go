@@ -81,7 +81,11 @@ func (s *yieldingServer) handle(_ any, stream grpc.ServerStream) error {
 	if s.use == runsQuery {
 		idle = 0
 	}
-	stream.SetTrailer(metadata.Pairs("hearth-idle", idle.String(), "hearth-sessions", strconv.FormatBool(s.use == openSession), "hearth-yielded", s.yielded))
+	sessions := 0
+	if s.use == openSession {
+		sessions = 1
+	}
+	stream.SetTrailer(metadata.Pairs("hearth-idle", idle.String(), "hearth-sessions", strconv.Itoa(sessions), "hearth-yielded", s.yielded))
 	return status.Error(codes.Aborted, "")
 }
 
@@ -316,8 +320,29 @@ func TestSimSparkConnect_ReplacesOnlyAServerWithoutSessions(t *testing.T) {
 		if id, err := start(openSession, ""); err != nil || id != server.id {
 			t.Errorf("with the same properties: got %s, error %v, want %s", id, err, server.id)
 		}
-		if id, err := start(noSession, "3.12"); err != nil || id == server.id {
-			t.Errorf("without a session: got %s, error %v, want a new server", id, err)
+		var ids [2]model.JobID
+		var notebooks sync.WaitGroup
+		for i := range ids {
+			notebooks.Go(func() { ids[i], _ = start(noSession, "3.12") })
+		}
+		notebooks.Wait()
+		if ids[0] != ids[1] || ids[0] == "" || ids[0] == server.id {
+			t.Errorf("without a session: two notebooks got %q, want one new server", ids)
+		}
+	})
+}
+
+func TestSimSparkConnect_KeepsAServerThatStartsForAnotherNotebook(t *testing.T) {
+	withYieldRig(t, []serverUse{noSession}, func(t *testing.T, r *yieldRig) {
+		start := func(value string) (model.JobID, error) {
+			req := api.StartConnectServerRequest{Properties: map[string]string{"spark.a": value}}
+			resp, err := r.c.ClientAs("spark-client", "client").StartConnectServer(t.Context(), req)
+			return resp.Job, err
+		}
+		id, _ := start("first")
+		r.c.Running(id, 1, time.Minute)
+		if _, err := start("second"); !errors.Is(err, model.ErrConflict) {
+			t.Errorf("got %v, want a conflict", err)
 		}
 	})
 }

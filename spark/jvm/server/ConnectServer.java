@@ -236,20 +236,20 @@ public class ConnectServer {
         : 0L;
   }
 
-  private static boolean hasSessions() {
+  private static int countSessions() {
     if (!isUsed()) {
-      return false; // the session of the warm-up belongs to no client
+      return 0; // the session of the warm-up belongs to no client
     }
-    return !CollectionConverters.asJava(
+    return CollectionConverters.asJava(
             (scala.collection.Seq)
                 SparkConnectService$.MODULE$.sessionManager().listActiveSessions())
-        .isEmpty();
+        .size();
   }
 
   static synchronized Metadata activity() {
     Metadata out = new Metadata();
     out.put(Calls.key("hearth-idle"), idleForMs() + "ms");
-    out.put(Calls.key("hearth-sessions"), String.valueOf(hasSessions()));
+    out.put(Calls.key("hearth-sessions"), String.valueOf(countSessions()));
     if (yieldReason != null) {
       out.put(Calls.key("hearth-yielded"), yieldReason);
     }
@@ -257,7 +257,7 @@ public class ConnectServer {
   }
 
   static synchronized boolean mayYield(long afterMs) {
-    return !stopping && idleForMs() >= (hasSessions() ? Math.max(afterMs, 1L) : 1L);
+    return !stopping && idleForMs() >= (countSessions() > 0 ? Math.max(afterMs, 1L) : 1L);
   }
 
   /** Shares its lock with beginCall, so a call either keeps the server or is refused. */

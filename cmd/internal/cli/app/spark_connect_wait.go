@@ -69,7 +69,7 @@ func describeConnection(
 // seriesLabel matches the worker label of a Spark series or release, and captures the series.
 var seriesLabel = regexp.MustCompile(`^` + regexp.QuoteMeta(model.SparkLabelPrefix) + `(\d+\.\d+)`)
 
-// awaitConnectServer blocks until a server has registered its application, and does not wait for a first executor.
+// awaitConnectServer blocks until a server has registered its application, and that has an executor or wants none.
 // It reports each new reason for the wait on w, and fails if the server has ended or can never start.
 func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id string) error {
 	const advice = "your properties stay saved until you change them, or run `hearth spark connect restart --reset`"
