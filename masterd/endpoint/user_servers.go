@@ -28,7 +28,7 @@ type UserServerService struct {
 	Leader    Leader
 	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
 	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
-	// CountSessions counts the sessions on a Spark Connect server, if that is ready for calls. It may block for seconds.
+	// CountSessions counts the sessions on a Spark Connect server, if that is ready. It may block for seconds.
 	CountSessions func(context.Context, model.JobID) (n int, ready bool, err error)
 	// HistorySpec returns the driver of an application's History Server.
 	HistorySpec func(*model.HistoryRecord) (model.JobSpec, error)

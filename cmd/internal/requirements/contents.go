@@ -53,7 +53,7 @@ func (r *Reader) copyWithoutPrivateFiles(project, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer func() { _ = in.Close() }()
 	var private []string
 	omitted := map[string]bool{}
 	for _, entry := range in.File {

@@ -20,8 +20,8 @@ func packagePage(index, name string) string {
 	return "--find-links " + strings.TrimSuffix(index, "/") + "/" + normalize(name) + "/"
 }
 
-// completeExport adds to the lines of `uv export` what that format loses of the lock at path: the index of each package,
-// and the overrides without which the locked versions conflict.
+// completeExport adds to the lines of `uv export` what that format loses of the lock at path: the index of each
+// package, and the overrides without which the locked versions conflict.
 func completeExport(lines []string, path string) ([]string, error) {
 	var lock struct {
 		Manifest struct {
@@ -123,10 +123,11 @@ func (p poetryPackage) pin(marker string) string {
 		source.URL = "git+" + source.URL + "@" + cmp.Or(source.Commit, "HEAD")
 	case "url":
 	case "legacy": // another index; the hashes rule out a package of the same name on PyPI
+		words := []string{version}
 		for _, file := range p.Files {
-			version += " --hash=" + file.Hash
+			words = append(words, "--hash="+file.Hash)
 		}
-		return packagePage(source.URL, p.Name) + "\n" + version
+		return packagePage(source.URL, p.Name) + "\n" + strings.Join(words, " ")
 	default:
 		return version
 	}

@@ -56,7 +56,7 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 		"a library for each":     {files{"r": pure, pure: wheelWith("", "a.dylib", "", "a.so", "\x7fELF")}, "r", "|my_lib|# no packages"},
 		"our own wheel":          {files{"r": "a\nhearth_spark==0.1\nhearth-spark @ file:///Users/ann/h.whl"}, "r", "||a"},
 		"no package":             {files{projectFile: project}, ".", ">=3.10,<4||a>1"},
-		"its extra":              {files{projectFile: project + "optional-dependencies = {x = ['b'], y = ['c']}"}, ".[x]", ">=3.10,<4||a>1\nb ; python_version >= '3'"},
+		"its extra":              {files{projectFile: project + "optional-dependencies = {x=['b'], y=['c']}"}, ".[x]", ">=3.10,<4||a>1\nb ; python_version >= '3'"},
 		"pinned Python":          {files{projectFile: project, ".python-version": "3.12.4\n"}, projectFile, "3.12||a>1"},
 		"Python of .venv":        {files{projectFile: project, ".venv/pyvenv.cfg": "uv = 0.13\nversion_info = 3.13.1"}, ".", "3.13||a>1"},
 		"editable by name":       {files{"sub/" + projectFile: project, "r": "-e sub"}, "r", ">=3.10,<4||a>1"},

@@ -49,7 +49,7 @@ func (r *Reader) addWheel(ctx context.Context, p localPackage) (*wheel, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a wheel: %w", file, err)
 	}
-	defer archive.Close()
+	defer func() { _ = archive.Close() }()
 	if foreign := foreignCode(file, archive.File); foreign != "" {
 		if p.marker != "" {
 			r.Warn("not sending %s, because %s is not for Linux", p.path, foreign)

@@ -183,6 +183,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 			fs.Var(confValue{&conf, o.property + "="}, o.flag, "set "+o.property)
 		}
 	}
+	//nolint:contextcheck // --wait outlasts the default timeout, which is meant for one request
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		maps.Copy(req.Properties, python.properties)
 		resp, err := c.StartConnectServer(ctx, req)
@@ -208,7 +209,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 			return nil, nil, err
 		}
 		if !fs.Changed("timeout") {
-			ctx = cmd.Context() //nolint:contextcheck // the default timeout is meant for one request
+			ctx = cmd.Context()
 		}
 		return v, v.print, awaitConnectServer(ctx, s.Err, c, string(resp.Job))
 	}
