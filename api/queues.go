@@ -39,12 +39,13 @@ type UserView struct {
 
 // LoadView is what a queue or a user holds and waits for.
 type LoadView struct {
-	// Share is the largest fraction of any resource allocated, from 0 to 1. FairShare is the fraction due by
-	// priority and weight, given everyone's demand and limits.
-	Share     float64    `json:"share"`
-	FairShare float64    `json:"fair_share"`
-	Allocated AmountView `json:"allocated"`
-	Used      UsedView   `json:"used"`
+	// Share is the largest fraction of any resource allocated, from 0 to 1. FairShare is the same for Entitlement.
+	Share     float64 `json:"share"`
+	FairShare float64 `json:"fair_share"`
+	// Entitlement is what is due by priority and weight, given everyone's demand and limits.
+	Entitlement AmountView `json:"entitlement"`
+	Allocated   AmountView `json:"allocated"`
+	Used        UsedView   `json:"used"`
 	// Waiting is the unmet demand. It omits applications without a target or a core limit, which set
 	// WantsAll instead. It names at most model.MaxResourceNames resources, plus those that workers offer.
 	Waiting  AmountView `json:"waiting"`

@@ -757,3 +757,9 @@ func TestVerifiedOwner_DriverCannotVerifyADeclaredName(t *testing.T) {
 		}
 	}
 }
+
+func driverWith(cores int) model.JobSpec {
+	d := driverOf(false)
+	d.Profile.Cores = cores
+	return d
+}

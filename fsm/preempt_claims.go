@@ -57,10 +57,6 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 		return model.RejectDoesNotFit, why
 	}
 	stopped, tenant := slices.Concat(victims...), j.Tenant()
-	crossQueue := t.preemptsPeerQueue(tenant.Queue, stopped)
-	for i := range c.Holds {
-		c.Holds[i].CrossQueue = crossQueue
-	}
 	t.addHolds(j, c.Holds...)
 	for _, v := range stopped {
 		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", j.ID, tenant.User, tenant.Queue))
@@ -70,16 +66,6 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 		}
 	}
 	return model.RejectNone, ""
-}
-
-// preemptsPeerQueue reports whether a live victim is in another queue with the priority of the claimant's queue.
-// Only such a queue can respond with a claim against the claimant's queue.
-func (t *tx) preemptsPeerQueue(queue string, victims []victim) bool {
-	s := t.meta.settings
-	return slices.ContainsFunc(victims, func(v victim) bool {
-		samePriority := s.Queue(v.tenant.Queue).Priority == s.Queue(queue).Priority
-		return v.State.Live() && v.tenant.Queue != queue && samePriority
-	})
 }
 
 // reserve starts or ends a reservation. The FSM only stores it; package fairshare gives it a meaning.

@@ -59,13 +59,22 @@ func (t *tx) chargeHold(j *model.Job, h model.Hold, n int) {
 
 // addHolds gives a job holds that outlast victims which are marked now. Job.Holds is replaced, never modified.
 func (t *tx) addHolds(j *model.Job, holds ...model.Hold) {
-	j, s := t.editJob(j), t.meta.settings
+	j = t.editJob(j)
 	j.Holds = slices.Clip(j.Holds)
 	for _, h := range holds {
-		h.UntilTick = t.tick + s.PreemptGraceMs + s.KillGraceMs + model.HoldSlackMs
+		h.UntilTick = t.tick + t.holdLifetimeMs()
 		t.chargeHold(j, h, 1)
 		j.Holds = append(j.Holds, h)
 	}
+}
+
+func (t *tx) holdLifetimeMs() int64 {
+	return t.meta.settings.PreemptGraceMs + t.meta.settings.KillGraceMs + model.HoldSlackMs
+}
+
+// claimTick returns when a hold was claimed. It is approximate if a grace has been changed since.
+func (t *tx) claimTick(h model.Hold) int64 {
+	return min(max(h.UntilTick-t.holdLifetimeMs(), 1), t.tick)
 }
 
 // dropHolds ends the holds that drop selects. It is called for each hold, newest first.

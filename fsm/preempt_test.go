@@ -252,3 +252,22 @@ func TestPreempt_DriverHoldCountsAndExpires(t *testing.T) {
 	w.must(expireJobs(w.v().Due(w.tick)...))
 	w.mayPlace(first, second)
 }
+
+func TestPreemption_SingletonIsReplacedAfterItsExit(t *testing.T) {
+	t.Parallel()
+	spec := serviceSpec(8) // only its limit keeps it at four
+	spec.Disconnect, spec.CoresMax = model.DisconnectSingleton, 4
+	w, anns, bens := contended(t, spec)
+	w.claimed(takes(bens, 1, anns, 3))
+	w.must(regWorker("w2", 1, 4))
+	if got := w.must(place(placement(anns, "w2", 1, 1))).Placements[0]; got.Rejection != model.RejectOverTarget {
+		t.Errorf("a replacement while the victim stops: got %q, want a rejection", got.Rejection)
+	}
+	w.report1("w1", ended(anns, 3, model.ExecutorKilled, model.CauseKill, -1, 15))
+	w.placed(anns, "w2", 1)
+}
+
+func gangOf(spec model.JobSpec) model.JobSpec {
+	spec.MinExecutors = spec.Executors
+	return spec
+}

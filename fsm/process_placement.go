@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,15 +58,17 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		return rejectPlacement(r, "worker %s: %s", w.ID, why)
 	}
 	j = t.editJob(j)
-	claimed := false
+	reservedTick, shielded := j.ReservedTick, false
 	if hold >= 0 {
-		claimed = j.ReservedTick != 0 && j.Holds[hold].CrossQueue && !j.IsDriver()
+		// A claim is a place in line too. Otherwise work that reserves while the victims stop would preempt it.
+		h := j.Holds[hold]
+		reservedTick, shielded = cmp.Or(h.ReservedTick, reservedTick, t.claimTick(h)), h.ReservedTick != 0
 		t.dropHolds(j.ID, func(i int, _ model.Hold) bool { return i == hold })
 	}
 	e := &model.Executor{
 		Job: j.ID, ID: j.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources,
-		Secret: p.Secret, ReservedTick: j.ReservedTick, Claimed: claimed,
+		Secret: p.Secret, ReservedTick: reservedTick, Shielded: shielded,
 	}
 	if together == 1 {
 		j.ReservedTick = 0

@@ -9,7 +9,6 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/spark/driverstate"
 	"go.uber.org/goleak"
 )
@@ -32,8 +31,6 @@ type world struct {
 	index uint64
 	tick  int64
 	last  Outcome
-	// changes, if set, collects what a leader would pass to the scheduler.
-	changes *scheduler.Changes
 	// log, if set, collects the commands in the format of the golden log.
 	log *[]byte
 }
@@ -76,11 +73,6 @@ func (w *world) do(cmds ...*replogv1.Command) []Result {
 		w.t.Fatalf("apply %v: got %+v, but its dry run gave %+v", cmds[0], got, predicted)
 	}
 	w.last = out
-	for _, c := range out.Changes {
-		if w.changes != nil {
-			w.changes.Jobs, w.changes.Workers = append(w.changes.Jobs, c.Job), append(w.changes.Workers, c.Worker)
-		}
-	}
 	return out.Results
 }
 

@@ -32,8 +32,9 @@ type Executor struct {
 	PreemptTick int64
 	// ReservedTick is that of its job when the process was placed.
 	ReservedTick int64
-	// Claimed is set if the executor had a reservation, and was placed on a hold with CrossQueue.
-	Claimed bool
+	// Shielded is set if the process was placed on a hold with a ReservedTick. It then yields only to a higher
+	// priority or an older reservation.
+	Shielded bool
 	// CPUMs, MaxRSSMiB and UsedMemoryMiBMs are what the process and its children used. They are 0 until it has
 	// exited, and if they were not measured.
 	CPUMs           int64

@@ -169,15 +169,15 @@ type Hold struct {
 	Incarnation uint64
 	Cores       int
 	UntilTick   int64 // cluster clock
-	// CrossQueue is set if the claim preempted a process in another queue of the same priority.
-	CrossQueue bool
+	// ReservedTick is that of the claimant if the process will be Executor.Shielded, and otherwise 0.
+	ReservedTick int64
 }
 
 // HoldSlackMs is how long a hold outlasts the time that its victims have to exit.
 const HoldSlackMs = 30_000
 
 // Claim is a scheduling decision to preempt executors for one executor, one gang or one driver. The
-// FSM applies it atomically and sets UntilTick and CrossQueue.
+// FSM applies it atomically and sets UntilTick.
 type Claim struct {
 	Claimant JobID
 	Holds    []Hold

@@ -46,8 +46,7 @@ func (ps *pass) arrange() {
 // measure updates the shares of a group and its lane.
 func (ps *pass) measure(g *group) {
 	if ps.fair() {
-		g.share = ps.opt.Uncontested.Users.Strip(g.scope.allocated).Share(ps.offered, 1)
-		g.lane.share = ps.opt.Uncontested.Queues.Strip(g.lane.scope.allocated).Share(ps.offered, g.lane.conf.Weight)
+		g.lane.share, g.share = ps.opt.Levels.Ratios(g.lane.conf, g.lane.scope.allocated, g.scope.allocated, ps.offered)
 	}
 }
 

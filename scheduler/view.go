@@ -65,8 +65,8 @@ type Options struct {
 	// Withhold, if set, returns barred plus the workers that reservations withhold from a job.
 	// It must not modify barred.
 	Withhold func(id model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool
-	// Uncontested lists the resources that the shares of model.PolicyFair leave out.
-	Uncontested Uncontested
+	// Levels orders queues and users under model.PolicyFair. It may be nil; see Levels.Ratios.
+	Levels Levels
 }
 
 func (o *Options) barred(id model.JobID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {

@@ -90,7 +90,8 @@ func newFake() *fakeSource {
 		Removable:    map[string]bool{"alpha": false, "beta": true},
 	}
 	load := api.LoadView{
-		Share: 0.75, FairShare: 0.5, Allocated: api.AmountView{Cores: 24, MemoryMiB: 6144}, WantsAll: true,
+		Share: 0.75, FairShare: 0.5, Entitlement: api.AmountView{Cores: 16, MemoryMiB: 4096},
+		Allocated: api.AmountView{Cores: 24, MemoryMiB: 6144}, WantsAll: true,
 		Waiting: api.AmountView{Cores: 1, Resources: map[string]int{"gpu": 2}}, RunningJobs: 2, WaitingJobs: 1,
 	}
 	s.snap.Queues = api.QueuesView{

@@ -130,7 +130,7 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.Leaving = (*source).Leaving
 		modelExecutor.PreemptTick = (*source).PreemptTick
 		modelExecutor.ReservedTick = (*source).ReservedTick
-		modelExecutor.Claimed = (*source).Claimed
+		modelExecutor.Shielded = (*source).Shielded
 		modelExecutor.CPUMs = (*source).CpuMs
 		modelExecutor.MaxRSSMiB = (*source).MaxRssMib
 		modelExecutor.UsedMemoryMiBMs = (*source).UsedMemoryMibMs
@@ -182,7 +182,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.MaxRssMib = (*source).MaxRSSMiB
 		replogv1Executor.UsedMemoryMibMs = (*source).UsedMemoryMiBMs
 		replogv1Executor.ReservedTick = (*source).ReservedTick
-		replogv1Executor.Claimed = (*source).Claimed
+		replogv1Executor.Shielded = (*source).Shielded
 		pReplogv1Executor = &replogv1Executor
 	}
 	return pReplogv1Executor
@@ -1266,7 +1266,7 @@ func modelHoldToPReplogv1Hold(source model.Hold) *v1.Hold {
 	replogv1Hold.Incarnation = source.Incarnation
 	replogv1Hold.Cores = encodeInt32(source.Cores)
 	replogv1Hold.UntilTick = source.UntilTick
-	replogv1Hold.CrossQueue = source.CrossQueue
+	replogv1Hold.ReservedTick = source.ReservedTick
 	return &replogv1Hold
 }
 
@@ -1761,7 +1761,7 @@ func pReplogv1HoldToModelHold(source *v1.Hold) model.Hold {
 		modelHold.Incarnation = (*source).Incarnation
 		modelHold.Cores = decodeInt32((*source).Cores)
 		modelHold.UntilTick = (*source).UntilTick
-		modelHold.CrossQueue = (*source).CrossQueue
+		modelHold.ReservedTick = (*source).ReservedTick
 	}
 	return modelHold
 }

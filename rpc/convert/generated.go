@@ -2956,6 +2956,7 @@ func apiLoadViewToPClusterv1LoadView(source api.LoadView) *v1.LoadView {
 	clusterv1LoadView.RunningJobs = encodeInt(source.RunningJobs)
 	clusterv1LoadView.WaitingJobs = encodeInt(source.WaitingJobs)
 	clusterv1LoadView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
+	clusterv1LoadView.Entitlement = apiAmountViewToPClusterv1AmountView(source.Entitlement)
 	return &clusterv1LoadView
 }
 
@@ -3751,6 +3752,7 @@ func pClusterv1LoadViewToApiLoadView(source *v1.LoadView) api.LoadView {
 	if source != nil {
 		apiLoadView.Share = (*source).Share
 		apiLoadView.FairShare = (*source).FairShare
+		apiLoadView.Entitlement = pClusterv1AmountViewToApiAmountView((*source).Entitlement)
 		apiLoadView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
 		apiLoadView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
 		apiLoadView.Waiting = pClusterv1AmountViewToApiAmountView((*source).Waiting)

@@ -6,7 +6,7 @@
 // cause. The package uses no clock, goroutines or I/O.
 //
 // No reason may say that work is blocked if a scheduler pass over the same View places it. The
-// tests in fsm/why_property_test.go check that, and list which codes mean "blocked".
+// tests in ../preempt/why_test.go check that, and list which codes mean "blocked".
 //
 // A worker is eligible for a request if it has the required labels and could fit the request when
 // idle.

@@ -79,8 +79,8 @@ type Explainer struct {
 
 	positions map[model.JobID]int // in WaitingIDs, from 1; built lazily
 
-	ignored      *scheduler.Uncontested // built lazily
-	search       *preempt.Search        // built lazily
+	fairLevels   scheduler.Levels // built lazily
+	search       *preempt.Search  // built lazily
 	prospects    map[string]prospect
 	reservations []preempt.Reservation
 	reviewed     bool // reservations and closed are set

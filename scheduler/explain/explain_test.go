@@ -169,18 +169,18 @@ var cases = []struct {
 	}, false, []string{"PREEMPTING 2 cores are held for it on w1; 1 preempted executor is stopping (b/1) and will exit within 14s"}},
 	{"holder is at its fair share", func(s *state) (string, Options) {
 		s.contended(model.PolicyFair)
-		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 2}}
+		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 3}}
 		s.apps[0].Spec.Queue = "heavy"
 		return "a", Options{}
-	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: queue heavy would be left with a smaller share than queue default"}},
+	}, false, []string{busyBehindB, heavyKeepsItsPart}},
 	{"waiter of a reservation", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
-		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 2}}
+		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 3}}
 		s.apps[0].Spec.Queue, a.ReservedTick = "heavy", s.tick-2000
 		return "a", Options{}
 	}, false, []string{
 		busyBehindB, "RESERVED the job reserved 2 cores 2s ago; once enough older work has ended, it preempts the executors that started since",
-		"NO_PREEMPTION the job cannot preempt: queue heavy would be left with a smaller share than queue default",
+		heavyKeepsItsPart,
 	}},
 	{"borrower of a reservation", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
@@ -506,9 +506,9 @@ func TestExplain_LastExecutorOfAScope(t *testing.T) {
 		s.run(b, "w1", 1, model.ExecutorRunning)
 		s.app("a", 1, 1, 512).Spec.Queue = tc.claimantQueue
 		reasons := explain(t, s, "a", Options{}).Reasons
-		got, want := reasons[len(reasons)-1].Text, "the drivers of "+scope+" need their last executor"
+		got, want := reasons[len(reasons)-1].Text, "b is spared because it has its user's last executor"
 		if !strings.Contains(got, want) {
-			t.Errorf("got %q, want it to contain %q", got, want)
+			t.Errorf("%s: got %q, want it to contain %q", scope, got, want)
 		}
 	}
 }
@@ -636,8 +636,8 @@ func TestWaiting_FairOrder(t *testing.T) {
 	s.sparkDriver("driver-1", "w1")
 	s.sparkDriver("driver-2", "w1")
 	s.app("ann", 1, 1, 1024)
-	s.app("ben", 1, 1, 1024).Spec.User = "ben"
-	s.app("cat", 1, 1, 1024).Spec.User = "cat"
+	s.app("ben", 1, 1, 4096).Spec.User = "ben"
+	s.app("cat", 1, 1, 2048).Spec.User = "cat"
 	s.driver("driver-3", 1, 512)
 	var got []string
 	for _, v := range explainWaiting(s) {
@@ -661,3 +661,6 @@ func BenchmarkWaiting(b *testing.B) {
 		explainWaiting(s)
 	}
 }
+
+const heavyKeepsItsPart = "NO_PREEMPTION the job cannot preempt: user ben in queue heavy (has 4 cores, entitled to 3) " +
+	"cannot give up enough without falling behind user ann (has 0 cores, entitled to 1)"

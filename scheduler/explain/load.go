@@ -8,16 +8,14 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 )
 
 // load is what a user holds and waits for in one queue.
 type load struct {
 	used, waiting model.Amount
-	// usable is what the user could add to used if there were no limits on users and queues.
-	usable        model.Amount
 	wantsAll      bool
 	running, idle int // jobs with a process, and those without that want one
-	fairShare     float64
 }
 
 // census is the state of one call of Queues.
@@ -25,7 +23,6 @@ type census struct {
 	v        View
 	settings model.Settings
 	total    model.Amount
-	workers  int
 	queues   map[string]map[string]*load // by queue and user
 	// charged is what counts against the limits: the use, plus the demand that has been admitted so far.
 	charged map[model.Scope]model.Amount
@@ -33,7 +30,7 @@ type census struct {
 }
 
 // Queues returns the shares and the demand of all queues and users, sorted by name. It reads each
-// worker, job and process once. The fields Version and Staleness are left to the caller.
+// worker, job and process, and calls scheduler.Divide. The fields Version and Staleness are left to the caller.
 func Queues(v View) api.QueuesView {
 	c := &census{
 		v: v, settings: v.Settings(), queues: make(map[string]map[string]*load),
@@ -44,7 +41,6 @@ func Queues(v View) api.QueuesView {
 	}
 	v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
 		c.total = c.total.Plus(1, w.Offer.Amount())
-		c.workers++
 		return true
 	})
 	c.addUse()
@@ -141,7 +137,6 @@ func (c *census) addQueuedDrivers() {
 		c.addWaiting(l, n.size())
 		l.idle++
 		if d.BackoffUntil <= c.v.Tick() && slots > 0 {
-			c.addUsable(l, &n, n.size())
 			slots -= c.admit(d.Tenant(), &n, 1, len(d.Holds))
 		}
 		return true
@@ -163,7 +158,7 @@ func (c *census) addApp(a *model.Job) {
 		}
 		count, amount := missing(&w, &n, left)
 		if w.wanted >= model.MaxExecutors && left == math.MaxInt {
-			l.wantsAll, amount = true, c.everything(&n)
+			l.wantsAll = true
 			if model.CoresCounted(a) > 0 {
 				count = 0 // no number of workers would be enough
 			}
@@ -174,7 +169,6 @@ func (c *census) addApp(a *model.Job) {
 			left -= amount.Cores
 		}
 		if !a.Quarantined && !c.v.BacksOff(a.ID) {
-			c.addUsable(l, &n, amount)
 			c.admit(a.Tenant(), &n, count, model.HoldCount(a, w.profile))
 		}
 	}
@@ -195,31 +189,8 @@ func missing(w *want, n *need, left int) (count int, amount model.Amount) {
 	return count, amount
 }
 
-// everything returns the total size of the executors that would take all cores.
-func (c *census) everything(n *need) model.Amount {
-	count := c.total.Cores / n.cores
-	if n.oneEach {
-		count = c.workers
-	}
-	amount := model.Amount{}.Plus(count, n.size())
-	amount.Cores = c.total.Cores
-	return amount
-}
-
 func (n *need) size() model.Amount {
 	return model.Profile{MemoryMiB: n.memoryMiB, Resources: n.resources}.Amount(n.cores)
-}
-
-// addUsable counts amount towards the fair share, unless one process exceeds the whole cluster.
-func (c *census) addUsable(l *load, n *need, amount model.Amount) {
-	for name, count := range n.resources {
-		if count > c.total.Resources[name] {
-			return
-		}
-	}
-	if n.cores <= c.total.Cores && n.memoryMiB <= c.total.MemoryMiB {
-		l.usable = l.usable.Plus(1, amount)
-	}
 }
 
 // admit returns how many of count processes the limits of the queue and the user allow, and adds them
@@ -249,10 +220,9 @@ func (c *census) admit(t model.Tenant, n *need, count, held int) int {
 
 func (c *census) view() api.QueuesView {
 	out := api.QueuesView{Policy: c.settings.Policy, Total: api.AmountView(c.total), Demand: []api.DemandView{}}
-	names := slices.Sorted(maps.Keys(c.queues))
-	fairShares := c.divide(names)
-	for i, name := range names {
-		out.Queues = append(out.Queues, c.queueView(c.settings.Queue(name), fairShares[i]))
+	entitlements := scheduler.Divide(c.v).Entitlements
+	for _, name := range slices.Sorted(maps.Keys(c.queues)) {
+		out.Queues = append(out.Queues, c.queueView(c.settings.Queue(name), entitlements))
 	}
 	// The short descriptions get their room first, so that one user's bulky ones cannot displace them.
 	keys := slices.SortedFunc(maps.Keys(c.demand), func(a, b string) int {
@@ -270,17 +240,18 @@ func (c *census) view() api.QueuesView {
 	return out
 }
 
-func (c *census) queueView(q model.Queue, fairShare float64) api.QueueView {
+func (c *census) queueView(q model.Queue, entitlements map[model.Scope]model.Amount) api.QueueView {
 	out := api.QueueView{
 		Name: q.Name, Weight: q.Weight, Priority: q.Priority, MaxCores: q.MaxCores, MaxMemoryMiB: q.MaxMemoryMiB,
 		AllowedUsers: append([]string{}, q.Users...), AllowedGroups: append([]string{}, q.Groups...),
 		Preemptible: !q.Protected, Users: []api.UserView{},
 	}
-	sum := load{fairShare: fairShare}
+	var sum load
 	for _, user := range slices.Sorted(maps.Keys(c.queues[q.Name])) {
 		l, limit := c.queues[q.Name][user], c.settings.UserLimit(user)
 		out.Users = append(out.Users, api.UserView{
-			Name: user, MaxCores: limit.Cores, MaxMemoryMiB: limit.MemoryMiB, Load: l.view(c.total),
+			Name: user, MaxCores: limit.Cores, MaxMemoryMiB: limit.MemoryMiB,
+			Load: l.view(c.total, entitlements[model.MemberScope(model.Tenant{Queue: q.Name, User: user})]),
 		})
 		sum.used = sum.used.Plus(1, l.used)
 		c.addWaiting(&sum, l.waiting)
@@ -288,14 +259,14 @@ func (c *census) queueView(q model.Queue, fairShare float64) api.QueueView {
 		sum.idle += l.idle
 		sum.wantsAll = sum.wantsAll || l.wantsAll
 	}
-	out.Load = sum.view(c.total)
+	out.Load = sum.view(c.total, entitlements[model.QueueScope(q.Name)])
 	return out
 }
 
-func (l *load) view(total model.Amount) api.LoadView {
+func (l *load) view(total, entitlement model.Amount) api.LoadView {
 	return api.LoadView{
 		Share:     min(l.used.Share(total, 1).Dominant, 1), // processes on draining workers can exceed the total
-		FairShare: math.Round(l.fairShare*1e6) / 1e6,
+		FairShare: entitlement.Share(total, 1).Dominant, Entitlement: api.AmountView(entitlement),
 		Allocated: api.AmountView(l.used), Waiting: api.AmountView(l.waiting), WantsAll: l.wantsAll,
 		RunningJobs: l.running, WaitingJobs: l.idle,
 	}

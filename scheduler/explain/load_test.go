@@ -40,8 +40,9 @@ func TestQueues_Load(t *testing.T) {
 
 	driver := api.AmountView{Cores: 1, MemoryMiB: 512}
 	ben := api.LoadView{Share: .125, FairShare: .25, Allocated: driver, Waiting: driver, RunningJobs: 1, WaitingJobs: 1}
+	ben.Entitlement = api.AmountView{Cores: 2, MemoryMiB: 1024}
 	ann := api.LoadView{
-		Share: .25, FairShare: .75, RunningJobs: 1,
+		Share: .25, FairShare: .75, RunningJobs: 1, Entitlement: api.AmountView{Cores: 3, MemoryMiB: 6144},
 		Allocated: api.AmountView{Cores: 1, MemoryMiB: 2048}, Waiting: api.AmountView{Cores: 2, MemoryMiB: 4096},
 	}
 	want := api.QueuesView{
@@ -105,15 +106,15 @@ func TestQueues_FairShare(t *testing.T) {
 			s.appOf("a", "ben", unlimited, 1, 1)
 			s.appOf("", "cy", unlimited, 1, 1)
 		}, "a 20: ann 10 ben 10; default 80: cy 80"},
-		"user limit spans queues": {[]model.Queue{{Name: "a", Weight: 1}}, func(s *state) {
+		"user limit in each queue": {[]model.Queue{{Name: "a", Weight: 1}}, func(s *state) {
 			s.settings.UserMemoryMiB = 400
 			s.appOf("a", "ann", unlimited, 1, 10)
 			s.appOf("", "ann", unlimited, 1, 10)
-		}, "a 20: ann 20; default 20: ann 20"},
-		"different dominant resources": {nil, func(s *state) {
+		}, "a 40: ann 40; default 40: ann 40"},
+		"each resource is divided by itself": {nil, func(s *state) {
 			s.appOf("", "ann", 50, 2, 10)
 			s.appOf("", "ben", 50, 1, 20)
-		}, "default 100: ann 67 ben 67"},
+		}, "default 100: ann 50 ben 50"},
 		"all GPUs leave the cores": {[]model.Queue{{Name: "top", Weight: 1, Priority: 1}}, func(s *state) {
 			s.appOf("top", "ann", 9, 1, 1).Profiles[0] = model.Profile{Cores: 1, MemoryMiB: 1, Resources: map[string]int{"gpu": 1}}
 			s.appOf("", "ben", unlimited, 1, 1)

@@ -2,11 +2,13 @@ package explain
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/fairshare"
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
@@ -159,46 +161,48 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 		return fmt.Sprintf("queue %s has a higher priority", q.Name)
 	case q.Priority < x.settings.Queue(t.Queue).Priority:
 		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
-	case a.Batch != nil && model.BreaksGang(a, model.ProfileDefault, 1):
-		return "the gang of a job yields only to a higher priority or an older reservation"
-	case x.allShielded(a):
-		return fmt.Sprintf("%s has preempted another queue for its reservation, "+
-			"so it yields only to a higher priority or an older reservation", a.ID)
 	}
-	gainer, loser := "queue "+t.Queue, "queue "+q.Name
-	if q.Name == t.Queue {
-		gainer, loser = "user "+t.User, "user "+a.Tenant().User
+	if protection := x.protection(d, a); protection != fairshare.Unprotected {
+		return fmt.Sprintf("%s is spared because it %s", a.ID, protection)
 	}
-	if x.strandsDrivers(d, a) {
-		return fmt.Sprintf("the drivers of %s need their last executor", loser)
-	}
-	return fmt.Sprintf("%s would be left with a smaller share than %s", loser, gainer)
+	return fmt.Sprintf("%s cannot give up enough without falling behind %s", x.standing(a.Tenant(), t), x.standing(t, t))
 }
 
-// allShielded reports whether every live executor of a is fairshare.Shielded.
-func (x *Explainer) allShielded(a *model.Job) bool {
-	all := true
-	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
-		all = fairshare.Shielded(a, e) || !e.State.Live()
-		return all
-	})
-	return all
+// standing names a tenant with its allocation and entitlement, in the resource that decides its ratio.
+func (x *Explainer) standing(t, reader model.Tenant) string {
+	scope, trial := model.MemberScope(t), x.search.Trial()
+	has, due, level := x.v.Allocated(scope), trial.Entitlements[scope], trial.Levels[t.Queue].User
+	ratio := scheduler.Ratio(has, level).Dominant
+	decides := func(part model.Amount) bool { return scheduler.Ratio(part, level).Dominant == ratio }
+	text := fmt.Sprintf("%s, entitled to %d", model.Plural(has.Cores, "core"), due.Cores)
+	if !decides(model.Amount{Cores: has.Cores}) {
+		text = fmt.Sprintf("%s, entitled to %s", model.FormatMemory(has.MemoryMiB), model.FormatMemory(due.MemoryMiB))
+		for _, name := range slices.Sorted(maps.Keys(has.Resources)) {
+			if decides(model.Amount{Resources: map[string]int{name: has.Resources[name]}}) {
+				text = fmt.Sprintf("%d %s, entitled to %d", has.Resources[name], name, due.Resources[name])
+			}
+		}
+	}
+	if t.Queue != reader.Queue {
+		return fmt.Sprintf("user %s in queue %s (has %s)", t.User, t.Queue, text)
+	}
+	return fmt.Sprintf("user %s (has %s)", t.User, text)
 }
 
-// strandsDrivers reports whether preempting any executor of a for d would leave its scope only drivers.
-func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.Job) bool {
-	_, loser := fairshare.ComparedScopes(d.Tenant, a.Tenant())
-	allocated, drivers := x.v.Allocated(loser), x.v.AllocatedToDrivers(loser)
-	strands := drivers.Cores > 0
+// protection returns the protection of an application's live executors against d, if each of them has one.
+func (x *Explainer) protection(d *fairshare.Demand, a *model.Job) (protection fairshare.Protection) {
+	scope := model.MemberScope(a.Tenant())
+	executorCores := x.v.Allocated(scope).Cores - x.v.AllocatedToDrivers(scope).Cores
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
-		loss := model.Amount{Cores: e.Cores}
+		if !e.State.Live() {
+			return true
+		}
+		lost := e.Cores
 		if fairshare.Splits(a, e.Profile) {
-			loss.Cores = min(e.Cores, max(d.Size.Cores, 1))
+			lost = min(e.Cores, d.MinCores())
 		}
-		if e.State.Live() && fairshare.IncludesExecutor(allocated.Plus(-1, loss), drivers) {
-			strands = false
-		}
-		return strands
+		protection = fairshare.ProtectionOf(a, e, 1, executorCores-lost)
+		return protection != fairshare.Unprotected
 	})
-	return strands
+	return protection
 }

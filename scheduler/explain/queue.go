@@ -97,15 +97,12 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 
 func (x *Explainer) fair() bool { return x.settings.Policy == model.PolicyFair }
 
-// uncontested returns what the leader leaves out of shares once work has waited for preempt_after.
-func (x *Explainer) uncontested() scheduler.Uncontested {
-	if x.ignored == nil {
-		x.ignored = &scheduler.Uncontested{}
-		if x.settings.Preempts() {
-			*x.ignored = scheduler.FindUncontested(x.v)
-		}
+// levels returns the fair levels that the leader uses once work has waited for preempt_after.
+func (x *Explainer) levels() scheduler.Levels {
+	if x.fairLevels == nil && x.settings.Preempts() {
+		x.fairLevels = scheduler.Divide(x.v).Levels
 	}
-	return *x.ignored
+	return x.fairLevels
 }
 
 // rank is what the order of a tenant depends on.
@@ -118,8 +115,8 @@ type rank struct {
 func (x *Explainer) rankOf(t model.Tenant) *rank {
 	r, queue := &rank{queue: x.settings.Queue(t.Queue)}, model.QueueScope(t.Queue)
 	if x.fair() {
-		r.share = x.uncontested().Queues.Strip(x.v.Allocated(queue)).Share(x.v.Offered(), r.queue.Weight)
-		r.member = x.uncontested().Users.Strip(x.v.Allocated(model.MemberScope(t))).Share(x.v.Offered(), 1)
+		ofQueue, ofUser := x.v.Allocated(queue), x.v.Allocated(model.MemberScope(t))
+		r.share, r.member = x.levels().Ratios(r.queue, ofQueue, ofUser, x.v.Offered())
 	} else {
 		r.executorCores = x.v.Allocated(queue).Cores - x.v.AllocatedToDrivers(queue).Cores
 	}
@@ -174,7 +171,7 @@ func (x *Explainer) placedNext(id model.JobID) bool {
 func (x *Explainer) plan() {
 	x.planned = make(map[model.JobID]bool)
 	x.review()
-	opt := x.closed.Restrict(x.v, scheduler.Options{WorkerBlocked: x.opt.WorkerBlocked, Uncontested: x.uncontested()})
+	opt := x.closed.Restrict(x.v, scheduler.Options{WorkerBlocked: x.opt.WorkerBlocked, Levels: x.levels()})
 	for _, p := range scheduler.NewIndex().Pass(unquarantined{x.v}, scheduler.Changes{}, opt) {
 		x.planned[p.Job] = true
 	}

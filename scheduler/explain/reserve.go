@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -33,12 +34,17 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 	if d.ReservedTick == 0 {
 		return nil
 	}
+	condition := "enough older work has ended"
+	otherQueueRuns := slices.ContainsFunc(x.settings.QueueNames(), func(queue string) bool {
+		return queue != d.Tenant.Queue && x.v.Allocated(model.QueueScope(queue)).Cores > 0
+	})
+	if restraint := x.search.Trial().Restrain(d, otherQueueRuns); restraint != "" {
+		condition += " and " + string(restraint)
+	}
 	return []api.WhyReason{{
 		Code: api.WhyReserved, Resource: api.ResourceCores, Need: int64(d.MinClaim().Cores),
-		Text: fmt.Sprintf(
-			"the job reserved %s %s ago; once enough older work has ended, "+
-				"it preempts the executors that started since",
-			model.Plural(d.MinClaim().Cores, "core"), seconds(x.v.Tick()-d.ReservedTick)),
+		Text: fmt.Sprintf("the job reserved %s %s ago; once %s, it preempts the executors that started since",
+			model.Plural(d.MinClaim().Cores, "core"), seconds(x.v.Tick()-d.ReservedTick), condition),
 	}}
 }
 

@@ -6,10 +6,11 @@ import (
 	"sort"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 )
 
 // EffectiveStart returns the tick at which a process counts as started: when it was placed or, if it
-// waited with a reservation, when that began. A process that reserved at 10:00 and was placed at 10:30
+// had a reservation or a hold, when that began. A process that reserved at 10:00 and was placed at 10:30
 // has kept its place in line, and is not a borrower of a reservation from 10:15.
 func EffectiveStart(process *model.Executor) int64 {
 	return cmp.Or(process.ReservedTick, process.PlacedTick)
@@ -21,26 +22,79 @@ func (d *Demand) LendsTo(process *model.Executor) bool {
 	return d.ReservedTick > 0 && EffectiveStart(process) > d.ReservedTick && process.Job != d.Claimant
 }
 
-// mayTakeFromBorrower reports whether it is fair to stop a borrower for the reservation of d. The
-// borrower's tenant must keep at least the share that the claimant's tenant has in OlderWork. What the
-// claimant gains does not count, so no request is too large. Its older work does, so a user cannot
-// collect the cluster one reservation at a time.
-//
-// For example, Ann runs 4 cores and reserves 8 more. Bob then starts 6. He must keep 4, so at most 2 of
-// his are preempted for her. If she ran nothing, all 6 could be.
-func (tr *Trial) mayTakeFromBorrower(d *Demand, victimTenant model.Tenant, keptAfterClaim amountByScope) bool {
-	claimantScope, victimScope := ComparedScopes(d.Tenant, victimTenant)
-	if claimantScope == victimScope {
-		return true // the user's own later work, so no share changes hands
+// OverdueMs is the age from which a reservation may preempt although older work has reached the level. That work may
+// never end.
+const OverdueMs = 30 * 60 * 1000
+
+// maxOlderBatch is the ratio above which a reservation waits for its user's older batch jobs, which end by themselves.
+// With 1, preemption wasted over 5 % of the work in a real job log.
+const maxOlderBatch = 0.5
+
+// Restraint says why a reservation may not preempt its borrowers yet. Its text is the condition that ends it.
+type Restraint string
+
+// The restraints.
+const (
+	Unrestrained Restraint = ""
+	userHasBatch Restraint = "its user's older batch jobs have at most half of the fair level"
+	userAtLevel  Restraint = "its user's older work is below the fair level (or it has waited for 30 minutes)"
+	queueAtLevel Restraint = "its queue's older work is below the fair level (or it has waited for 30 minutes)"
+	userShielded Restraint = "its user's other work that has preempted borrowers has ended"
+	// Overdue reservations take turns, or many users would outweigh a weight.
+	queueShielded Restraint = "its queue's other work that has preempted borrowers has ended"
+)
+
+// Restrain returns what keeps the reservation of d from preempting borrowers in its own queue, or in others. No request
+// is too large. But a user cannot collect the cluster one reservation at a time, not even where a limit or a label
+// leaves the level out of reach.
+func (tr *Trial) Restrain(d *Demand, inOtherQueues bool) Restraint {
+	user, queue, level := model.MemberScope(d.Tenant), model.QueueScope(d.Tenant.Queue), tr.Levels[d.Tenant.Queue]
+	overdue := tr.state.Tick() >= d.ReservedTick+OverdueMs
+	hasAsMuchShielded := func(scope model.Scope) bool {
+		return tr.shielded[shieldKey{scope, tr.Job(d.Claimant).Spec.Kind}].Covers(d.MinClaim())
 	}
-	kept := keptAfterClaim(victimScope)
-	keepsOnlyDrivers := !IncludesExecutor(kept, tr.AllocatedToDrivers(victimScope))
-	if keepsOnlyDrivers {
-		// Bob's drivers must not count as what he keeps. Ann could then take his last executor. He could
-		// claim one back, since a claim for a first executor ignores drivers, and so on for ever.
-		kept = model.Amount{}
+	switch {
+	case hasAsMuchShielded(user):
+		return userShielded
+	case scheduler.Ratio(tr.startedBy(user, d.ReservedTick).batch, level.User).Dominant > maxOlderBatch:
+		return userHasBatch
+	case !overdue && scheduler.Ratio(tr.OlderWork(d, user), level.User).Dominant >= 1:
+		return userAtLevel
+	case !inOtherQueues || scheduler.Ratio(tr.OlderWork(d, queue), level.Queue).Dominant < 1:
+		return Unrestrained
+	case hasAsMuchShielded(queue):
+		return queueShielded
+	case !overdue:
+		return queueAtLevel
 	}
-	return tr.shareAtMost(d.Tenant, tr.OlderWork(d, claimantScope), victimTenant, kept)
+	return Unrestrained
+}
+
+// MayRecall reports whether the reservation of d may preempt a process as its borrower, unless that is Exempt.
+func (tr *Trial) MayRecall(d *Demand, process *model.Executor) bool {
+	return d.LendsTo(process) && tr.Restrain(d, tr.Job(process.Job).Tenant().Queue != d.Tenant.Queue) == Unrestrained
+}
+
+// shieldKey keeps the kinds of jobs apart. A driver must not restrain its own application, nor a service, which never
+// ends, a batch job.
+type shieldKey struct {
+	scope model.Scope
+	kind  model.Kind
+}
+
+func (tr *Trial) addShielded(job *model.Job, amount model.Amount) {
+	for _, scope := range job.Tenant().Scopes() {
+		key := shieldKey{scope, job.Spec.Kind}
+		tr.shielded[key] = tr.shielded[key].Plus(1, amount)
+	}
+}
+
+func (tr *Trial) addShieldedHolds(job *model.Job, holds []model.Hold) {
+	for _, hold := range holds {
+		if hold.ReservedTick > 0 {
+			tr.addShielded(job, job.Profiles[hold.Profile].Amount(hold.Cores))
+		}
+	}
 }
 
 // OlderWork returns the part of a scope's allocation that counts against the reservation of d: the live
@@ -59,7 +113,8 @@ func (tr *Trial) OlderWork(d *Demand, scope model.Scope) model.Amount {
 type subtotal struct {
 	tick        int64
 	amount      model.Amount
-	hasExecutor bool // false if all of them are drivers
+	batch       model.Amount // the part of amount that belongs to batch jobs
+	hasExecutor bool         // false if all of them are drivers
 }
 
 // startedBy returns the total of the live processes of a scope that started at or before a tick. It
@@ -91,6 +146,9 @@ func (tr *Trial) subtotalsByStart() map[model.Scope][]subtotal {
 			amount:      process.Amount(),
 			hasExecutor: !model.IsDriver(process.Job),
 		}
+		if process.Batch != nil {
+			alone.batch = alone.amount
+		}
 		for _, scope := range tr.Job(process.Job).Tenant().Scopes() {
 			byScope[scope] = append(byScope[scope], alone)
 		}
@@ -101,6 +159,7 @@ func (tr *Trial) subtotalsByStart() map[model.Scope][]subtotal {
 		for i := 1; i < len(subtotals); i++ {
 			current, previous := &subtotals[i], &subtotals[i-1]
 			current.amount = current.amount.Plus(1, previous.amount)
+			current.batch = current.batch.Plus(1, previous.batch)
 			current.hasExecutor = current.hasExecutor || previous.hasExecutor
 		}
 	}

@@ -18,7 +18,7 @@ const NoProblem Problem = ""
 // be left with members that cannot run.
 const (
 	VictimExempt Problem = "a victim is exempt from preemption"
-	Unfair       Problem = "a victim would be left with a smaller share than the claimant, or has a higher priority"
+	Unfair       Problem = "a victim would be left with a lower ratio than the claimant, or has a higher priority"
 	NoRoom       Problem = "the victims do not free enough capacity"
 	OverLimit    Problem = "the claimant would exceed the limit of its queue or user"
 )
@@ -31,6 +31,9 @@ type Effect struct {
 	UnneededVictims map[*model.Executor]bool
 	// Replacements has a hold for each victim that is split; see Splits.
 	Replacements []Replacement
+	// Shields is set if only a reservation allows the claim. Its processes then become model.Executor.Shielded, because
+	// ratios could otherwise undo the claim, after which the claimant would reserve and preempt again, for ever.
+	Shields bool
 
 	trial *Trial
 	// earlier is the effect of the earlier members of a gang, or nil; see WeighAfter. What the maps

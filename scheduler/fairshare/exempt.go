@@ -3,7 +3,7 @@ package fairshare
 import "github.com/hearthd/hearth/model"
 
 // Exempt reports whether the live processes of a job are safe from a claimant of the given priority,
-// whatever the shares are. queue is the job's queue.
+// whatever the ratios are. queue is the job's queue.
 func Exempt(job *model.Job, queue model.Queue, priority int) bool {
 	if queue.Protected || queue.Priority > priority {
 		return true
@@ -12,7 +12,7 @@ func Exempt(job *model.Job, queue model.Queue, priority int) bool {
 	return job.IsDriver() && queue.Priority == priority
 }
 
-// Eligible reports whether a process could be a victim of the demand if the shares allowed it. It is
+// Eligible reports whether a process could be a victim of the demand if the ratios allowed it. It is
 // a cheap first filter; Weigh applies the other rules.
 func (tr *Trial) Eligible(d *Demand, process *model.Executor) bool {
 	job := tr.Job(process.Job)

@@ -10,6 +10,10 @@ import (
 // State is the part of the cluster that the rules read.
 type State interface {
 	scheduler.View
+	// Tick returns the reading of the cluster clock in ms.
+	Tick() int64
+	// Holders returns the jobs that have holds, sorted by ID.
+	Holders() []model.JobID
 	// Job looks up a job, including retained terminated ones.
 	Job(id model.JobID) (*model.Job, bool)
 	// HoldingExecutors visits all processes that have not exited, until f returns false.
@@ -29,12 +33,11 @@ type Trial struct {
 	// Stopping lists the processes that were being killed for another reason than preemption when the
 	// trial began. They are the cheapest victims, because they exit anyway.
 	Stopping []*model.Executor
-	// Uncontested lists the resources that count in no share, because nobody competes for them.
-	Uncontested scheduler.Uncontested
+	// Division is the target of all claims, none of which changes it.
+	scheduler.Division
 
 	state    State
 	settings model.Settings
-	capacity model.Amount // of the cluster; a share is a fraction of it
 
 	// These override the state. An entry is copied from the state when it is first needed.
 	allocated          map[model.Scope]model.Amount
@@ -42,9 +45,10 @@ type Trial struct {
 	rooms              map[model.WorkerID]model.Amount
 	jobs               map[model.JobID]*model.Job
 
-	claimed map[model.Scope]model.Amount // the holds that this trial has given to claimants
-	cloned  map[model.JobID]bool         // the jobs of which the trial has its own copy; see editJob
-	byStart map[model.Scope][]subtotal   // cache of subtotalsByStart
+	claimed  map[model.Scope]model.Amount // the holds that this trial has given to claimants
+	shielded map[shieldKey]model.Amount   // of processes and holds
+	cloned   map[model.JobID]bool         // the jobs of which the trial has its own copy; see editJob
+	byStart  map[model.Scope][]subtotal   // cache of subtotalsByStart
 }
 
 // NewTrial returns a trial without claims. The state must not change while the trial is in use.
@@ -53,18 +57,24 @@ type Trial struct {
 // to exit, so they are no part of what a victim's tenant keeps, and they are the cheapest victims.
 func NewTrial(s State) *Trial {
 	tr := &Trial{
-		Uncontested:        scheduler.FindUncontested(s),
+		Division:           scheduler.Divide(s),
 		state:              s,
 		settings:           s.Settings(),
-		capacity:           s.Offered(),
 		allocated:          make(map[model.Scope]model.Amount),
 		allocatedToDrivers: make(map[model.Scope]model.Amount),
 		rooms:              make(map[model.WorkerID]model.Amount),
 		jobs:               make(map[model.JobID]*model.Job),
 		claimed:            make(map[model.Scope]model.Amount),
+		shielded:           make(map[shieldKey]model.Amount),
 		cloned:             make(map[model.JobID]bool),
 	}
+	for _, id := range s.Holders() {
+		tr.addShieldedHolds(tr.Job(id), tr.Job(id).Holds)
+	}
 	s.HoldingExecutors(func(process *model.Executor) bool {
+		if process.Shielded && process.State.Live() {
+			tr.addShielded(tr.Job(process.Job), process.Amount())
+		}
 		// Victims, and executors that a drain has displaced, no longer count as allocated.
 		noLongerAllocated := process.Leaving || process.PreemptTick > 0
 		killedButStillAllocated := !process.State.Live() && !noLongerAllocated
@@ -130,7 +140,8 @@ func (tr *Trial) Job(id model.JobID) *model.Job {
 
 // Apply records a claim in the trial, as the FSM will when it is committed, so that later claims see
 // it. If Ben claims 2 cores from Ann, she now counts 2 less and he 2 more, although no process has
-// exited or started. Weigh must have allowed the claim. Apply returns its effect.
+// exited or started. Weigh must have allowed the claim. Apply returns its effect, and sets the
+// ReservedTick of holds that are shielded.
 func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
 	effect := tr.Weigh(d, holds, victims)
 	maps.Copy(tr.allocated, effect.allocations)
@@ -141,6 +152,11 @@ func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 	for _, replacement := range effect.Replacements {
 		app := tr.editJob(replacement.Victim.Job)
 		app.Holds = append(app.Holds, replacement.Hold)
+	}
+	if effect.Shields {
+		for i := range holds {
+			holds[i].ReservedTick = d.ReservedTick
+		}
 	}
 	tr.recordHolds(d, holds)
 	return effect
@@ -168,6 +184,7 @@ func (tr *Trial) recordVictim(victim *model.Executor) {
 func (tr *Trial) recordHolds(d *Demand, holds []model.Hold) {
 	job := tr.editJob(d.Claimant)
 	job.Holds = append(job.Holds, holds...)
+	tr.addShieldedHolds(job, holds)
 	for _, hold := range holds {
 		amount := d.Size.Amount(hold.Cores)
 		for _, scope := range d.Tenant.Scopes() {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler"
 )
 
 // Weigh judges a claim and returns its effect, without changing the trial. The victims must be
@@ -62,10 +61,14 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 	// Fairness comes last, because a replacement counts towards what its tenant keeps. It is also judged
 	// for a claim that does not fit yet, so that a search drops an unfair victim immediately.
 	for _, victim := range victims {
-		if !ef.mayStop(d, gained, victim) {
+		if ef.mayStop(d, gained, victim) {
+			continue
+		}
+		if !gained.isMinClaim || !tr.MayRecall(d, victim) {
 			ef.Problem = Unfair
 			break
 		}
+		ef.Shields = true
 	}
 	return ef
 }
@@ -82,16 +85,18 @@ func (ef *Effect) gainOf(d *Demand, holds []model.Hold) gain {
 	_, leftMiB := ef.leftUnderLimits(d.Tenant)
 	workerLacksMemory := ef.anyWorkerShort(holds, func(room model.Amount) bool { return room.MemoryMiB < 0 })
 	// A resource is idle if the claim needs no victim to get it.
-	idle := scheduler.Ignored{Memory: leftMiB >= 0 && !workerLacksMemory}
-	for name := range amount.Resources {
-		workerLacksIt := ef.anyWorkerShort(holds, func(room model.Amount) bool { return room.Resources[name] < 0 })
-		if !workerLacksIt {
-			idle.Named = append(idle.Named, name)
+	taken := model.Amount{Cores: amount.Cores}
+	if leftMiB < 0 || workerLacksMemory {
+		taken.MemoryMiB = amount.MemoryMiB
+	}
+	for name, n := range amount.Resources {
+		if ef.anyWorkerShort(holds, func(room model.Amount) bool { return room.Resources[name] < 0 }) {
+			taken = taken.Plus(1, model.Amount{Resources: map[string]int{name: n}})
 		}
 	}
 	return gain{
 		amount:      amount,
-		withoutIdle: idle.Strip(amount),
+		withoutIdle: taken,
 		isMinClaim:  amount.Cores == d.MinClaim().Cores,
 		forDriver:   model.IsDriver(d.Claimant),
 	}

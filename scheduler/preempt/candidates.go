@@ -93,7 +93,6 @@ func newProgress() *progress {
 type progressKey struct {
 	shape
 	tenant       model.Tenant
-	isDriver     bool
 	reservedTick int64
 }
 
@@ -101,7 +100,6 @@ func (req *request) progressKey() progressKey {
 	return progressKey{
 		shape:        req.shape(),
 		tenant:       req.Tenant,
-		isDriver:     model.IsDriver(req.Claimant),
 		reservedTick: req.ReservedTick,
 	}
 }
@@ -145,7 +143,7 @@ func (c *candidates) workers(yield func(model.WorkerID) bool) {
 		return
 	}
 
-	// Last come those that need victims by shares: where some of the cores are free already, and then
+	// Last come those that need victims by ratios: where some of the cores are free already, and then
 	// wherever the tenants that may be preempted have a process.
 	if !yieldUsable(s.withRoom, &prog.nextWithSomeRoom, c.hasSomeRoom, yield) {
 		return

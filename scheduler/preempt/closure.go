@@ -34,15 +34,14 @@ func (s *Search) Closed() Closures { return s.closed }
 
 // closeWorkersFor adds a closure if only exempt borrowers or holds keep a reservation from starting.
 // Closed workers may stand idle, so none is closed while the reservation has to wait for something else
-// anyway: for older work on those workers, for its own tenant's older work, or for a limit.
+// anyway: for older work on those workers, or for a limit.
 func (s *Search) closeWorkersFor(req *request) {
-	hasOlderWork := s.trial.OlderWork(&req.Demand, model.MemberScope(req.Tenant)).Cores > 0
-	if hasOlderWork || s.blockedByLimit(req) {
+	if s.blockedByLimit(req) {
 		return
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
 	stays := func(p *jobProcess) bool {
-		return !p.preemptibleBy(req, priority) && !s.awaitsBorrower(req, priority, p)
+		return !s.canPreempt(req, priority, p) && !s.awaitsBorrower(req, priority, p)
 	}
 
 	workers := make(map[model.WorkerID]bool)

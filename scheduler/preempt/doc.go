@@ -16,13 +16,13 @@
 //   - A draft is a claim under construction. To weigh it is to ask fairshare whether it fits and is fair.
 //   - A gang is the executors of an application that can run only together, or not at all.
 //   - A victim with unset cores is split: a smaller executor replaces it on the cores that are left.
-//   - A reservation is the place in line of work that is too large to claim by shares. Processes that
+//   - A reservation is the place in line of work that is too large to claim by ratios. Processes that
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
 //     A Closure closes workers to new exempt borrowers, so that a reservation gets its turn.
-//   - An idle Spark Connect server yields: it stops for waiting work regardless of shares. See Yield.
+//   - An idle Spark Connect server yields: it stops for waiting work regardless of ratios. See Yield.
 //   - A tick is a reading of the cluster's clock, in ms.
 //
 // Like package scheduler, it is deterministic and uses no clock, goroutines or I/O. DESIGN.md has the
-// invariants, a worked example and a map of the files.
+// invariants, the proof that preemption stops, and a map of the files.
 package preempt

@@ -35,7 +35,7 @@ func (s *Search) processesOn(w *worker) []jobProcess {
 }
 
 // workersThatWouldFit answers a what-if question: where would a request fit if only the processes for
-// which stays is true were left? A nil stays leaves none. Holds, shares and limits are ignored.
+// which stays is true were left? A nil stays leaves none. Holds, ratios and limits are ignored.
 //
 // It returns the first workers that together fit the whole gang, or nil if all of them together do not.
 // For a gang of three executors with 4 cores, on workers where 8, 2 and 4 cores would be free, those are

@@ -12,7 +12,7 @@ import (
 )
 
 // Idle is a Spark Connect server that does no work, or one of its executors. It yields, that is, stops for
-// waiting work, regardless of shares and priorities.
+// waiting work, regardless of ratios and priorities.
 type Idle struct {
 	// Process is the attempt of Driver, or one of its executors.
 	Process model.ExecutorRef

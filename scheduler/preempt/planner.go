@@ -11,14 +11,10 @@ import (
 // View extends scheduler.View with holds and executors. *fsm.Scheduling implements it.
 type View interface {
 	fairshare.State
-	// Tick returns the view's cluster clock reading in ms.
-	Tick() int64
 	// ExecutorsOf visits one job's non-terminal processes in ID order, until f returns false.
 	ExecutorsOf(id model.JobID, f func(*model.Executor) bool)
 	// WorkerExecutors visits the non-terminal processes on one worker, until f returns false.
 	WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool)
-	// Holders returns the jobs that have holds, sorted by ID.
-	Holders() []model.JobID
 	// Usage returns what the processes on a worker use, without its holds.
 	Usage(id model.WorkerID) model.Usage
 }
@@ -60,9 +56,9 @@ type Planner struct {
 	NotBefore int64
 	// Closed lists the workers that are closed for reservations. Plan sets it, and Pass obeys it.
 	Closed Closures
-	// Uncontested lists the resources that count in no share. Plan sets it, and Pass obeys it. If the two
-	// measured shares differently, a pass would give free cores to work that the next wave preempts.
-	Uncontested scheduler.Uncontested
+	// Levels has the fair levels while work has waited for preempt_after. Plan sets it, and Pass obeys it. If the two
+	// measured differently, a pass would give free cores to work that the next wave preempts.
+	Levels scheduler.Levels
 
 	waits      map[model.JobID]*wait // nil until the first full read of the view
 	waitCounts map[model.Tenant]int  // how many waits each tenant has
@@ -80,7 +76,7 @@ func (p *Planner) Pass(
 	ix *scheduler.Index, v View, changed scheduler.Changes, opt scheduler.Options,
 ) []model.Placement {
 	p.observe(v, changed)
-	opt.Uncontested = p.Uncontested
+	opt.Levels = p.Levels
 	plan := ix.Pass(v, changed, p.Closed.Restrict(v, opt))
 	if onHolds := placeHolds(v, opt.WorkerBlocked); len(onHolds) > 0 {
 		return onHolds
@@ -96,7 +92,7 @@ func (p *Planner) Pass(
 func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	now := v.Tick()
 	if len(p.waits) == 0 {
-		p.Uncontested = scheduler.Uncontested{}
+		p.Levels = nil
 		return nil, 0
 	}
 	if now < p.NotBefore {
@@ -109,14 +105,14 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	due, nextDueAt := p.dueWaits(v, settings)
 	hadClosures := len(p.Closed) > 0
 	if len(due) == 0 && !hadClosures {
-		p.Uncontested = scheduler.Uncontested{}
+		p.Levels = nil
 		p.NotBefore = sooner(now+waveIntervalMs, nextDueAt)
 		return nil, nextDueAt
 	}
 	p.NotBefore = now + waveIntervalMs
 
 	search := NewSearch(v, opt)
-	p.Uncontested = search.trial.Uncontested
+	p.Levels = search.trial.Levels
 	reservations, releases := search.Review(p.withReservation())
 	claims, finished := search.planWave(due)
 	if finished {

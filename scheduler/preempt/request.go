@@ -65,6 +65,7 @@ func (req *request) avoids(id model.WorkerID) bool { return req.barred[id] || re
 type shape struct {
 	cores, gang int
 	memoryMiB   int64
+	isDriver    bool
 	barred      scheduler.SetID
 	// printedMaps has the named resources, the labels and noHeadroom as text, because a key cannot contain maps.
 	printedMaps string
@@ -75,6 +76,7 @@ func (req *request) shape() shape {
 		cores:     req.Size.Cores,
 		gang:      req.GangSize,
 		memoryMiB: req.Size.MemoryMiB,
+		isDriver:  model.IsDriver(req.Claimant),
 		barred:    scheduler.IDOf(req.barred),
 	}
 	if len(req.Size.Resources)+len(req.Require)+len(req.noHeadroom) > 0 { // printing is slow, and rarely needed

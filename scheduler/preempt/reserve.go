@@ -16,6 +16,8 @@ type Reservation struct {
 	// Stalled is set if it may wait for ever, because a limit or work that need not end is in its way.
 	// It then does not keep other work from getting a reservation.
 	Stalled bool
+
+	shape shape
 }
 
 // Reserved returns the jobs that have a reservation. It visits all active applications and waiting drivers.
@@ -30,7 +32,7 @@ func Reserved(v View) (ids []model.JobID) {
 
 // Review checks the reservations of the given jobs, and closes workers for those that
 // need it. It returns the reservations that go on, oldest first, and claims that release the others: their
-// work runs, has no demand, can no longer fit, or has been blocked by its own user for too long.
+// work runs, has no demand, or can no longer fit.
 //
 // Call it once, before any search. It sorts ids.
 func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []model.Claim) {
@@ -43,8 +45,8 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 			continue // the last pass has placed it
 		}
 		req, ok := s.reservableRequest(id)
-		if ok && req.CannotRun && !s.blockedByOwnUserTooLong(req) {
-			waiting = append(waiting, Reservation{Demand: req.Demand, Stalled: s.isStalled(req)})
+		if ok && req.CannotRun {
+			waiting = append(waiting, Reservation{Demand: req.Demand, Stalled: s.isStalled(req), shape: req.shape()})
 			s.closeWorkersFor(req)
 			continue
 		}
@@ -58,7 +60,7 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 }
 
 // reservableRequest returns the request of a job's first profile that lacks processes, and for which a
-// reservation could succeed and is allowed. It returns false if there is none.
+// reservation could succeed. It returns false if there is none.
 func (s *Search) reservableRequest(id model.JobID) (*request, bool) {
 	job, ok := findContender(s.v, id)
 	if !ok {
@@ -67,23 +69,11 @@ func (s *Search) reservableRequest(id model.JobID) (*request, bool) {
 	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {
 		// Not claimableRequest: a driver keeps its place in line while max_drivers or the like holds it back.
 		req := s.requestOf(job, profile)
-		if req.MaxProcesses == 0 {
-			continue
-		}
-		if job.Spec.Kind == model.KindService && s.exceedsHalfOfCluster(req.MinClaim()) {
-			continue // a service never ends, so it would keep more than its share for ever
-		}
-		if s.fitsEmptyCluster(&req) {
+		if req.MaxProcesses > 0 && s.fitsEmptyCluster(&req) {
 			return &req, true
 		}
 	}
 	return nil, false
-}
-
-// exceedsHalfOfCluster reports whether an amount is more than half of the cluster's cores or memory.
-func (s *Search) exceedsHalfOfCluster(amount model.Amount) bool {
-	cluster := s.v.Offered()
-	return 2*amount.Cores > cluster.Cores || 2*amount.MemoryMiB > cluster.MemoryMiB
 }
 
 // borrowersOf returns the processes that started after the reservation of a request began, newest first.
@@ -107,25 +97,26 @@ func (s *Search) borrowersOf(req *request) []*model.Executor {
 	return s.newestFirst[:firstOlder]
 }
 
-// preemptibleBy reports whether a reservation with the given priority can count on preempting the process:
+// canPreempt reports whether a reservation with the given priority can count on preempting a process:
 // it has a lower priority or is a borrower, and is not exempt.
-func (p *jobProcess) preemptibleBy(req *request, priority int) bool {
+func (s *Search) canPreempt(req *request, priority int, p *jobProcess) bool {
 	if !p.Claimable() || fairshare.Exempt(p.job, p.queue, priority) {
 		return false
 	}
-	return p.queue.Priority < priority || req.LendsTo(p.Executor)
+	return p.queue.Priority < priority || s.trial.MayRecall(&req.Demand, p.Executor)
 }
 
 // blockedByLimit reports whether a limit would keep a reservation from starting even if all of its borrowers
 // were gone. An example is a reservation of 8 cores by Ann, who is limited to 10 and has 4 in older work.
-// For a driver, max_drivers, driver_share and driver_headroom count as limits too.
+// A fairshare.Restraint counts as a limit, and so do max_drivers, driver_share and driver_headroom for a driver.
 func (s *Search) blockedByLimit(req *request) bool {
 	driver, isDriver := s.v.WaitingDriver(req.Claimant)
 	if isDriver && s.claimableRequest(driver, req.Profile).MaxProcesses == 0 {
 		return true
 	}
 	olderWork := func(scope model.Scope) model.Amount { return s.trial.OlderWork(&req.Demand, scope) }
-	return !s.fitsLimits(req, olderWork)
+	const inOtherQueues = false
+	return !s.fitsLimits(req, olderWork) || s.trial.Restrain(&req.Demand, inOtherQueues) != fairshare.Unrestrained
 }
 
 // isStalled reports whether a reservation may wait for ever, in which case the next one need not wait for
@@ -137,24 +128,7 @@ func (s *Search) isStalled(req *request) bool {
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
 	mayStayForEver := func(p *jobProcess) bool {
-		return p.job.Spec.Kind != model.KindBatch && !p.preemptibleBy(req, priority)
+		return p.job.Spec.Kind != model.KindBatch && !s.canPreempt(req, priority, p)
 	}
 	return s.workersThatWouldFit(req, mayStayForEver) == nil
-}
-
-// blockedByOwnUserTooLong reports whether a reservation has had its turn, and its own user's executors are
-// still in its way. It is then released, and the work must apply for a new one.
-//
-// Otherwise Ann could run 1 core of a worker with 8, and reserve all 8. After a week, all other work there
-// would be her borrower, and she could preempt it at any time by killing her own process.
-func (s *Search) blockedByOwnUserTooLong(req *request) bool {
-	if s.v.Tick() < req.ReservedTick+turnMs {
-		return false
-	}
-	priority := s.settings.Queue(req.Tenant.Queue).Priority
-	ownOlderExecutor := func(p *jobProcess) bool {
-		isOwnExecutor := p.job.Tenant().User == req.Tenant.User && !p.job.IsDriver()
-		return isOwnExecutor && !p.preemptibleBy(req, priority)
-	}
-	return s.workersThatWouldFit(req, ownOlderExecutor) == nil
 }

@@ -71,6 +71,9 @@ func (s *Search) For(job *model.Job, profile int) (victims []*model.Executor, ok
 	return found.victims, ok
 }
 
+// Trial returns the cluster as the search sees it. The caller must not apply claims to it.
+func (s *Search) Trial() *fairshare.Trial { return s.trial }
+
 func (s *Search) queueOf(job *model.Job) model.Queue { return s.settings.Queue(job.Spec.QueueName()) }
 
 // draft is a claim under construction. Its slices are replaced and never modified, so the search can try

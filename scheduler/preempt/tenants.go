@@ -8,7 +8,7 @@ import (
 )
 
 // victimTenant is a tenant that has processes in a preemptible queue. It lets the search rule out all of
-// them with one comparison of shares.
+// them with one comparison of ratios.
 type victimTenant struct {
 	tenant model.Tenant
 	jobs   []model.JobID
@@ -65,8 +65,8 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 	return tenants
 }
 
-// tenantsToPreempt returns the tenants from which the shares might let a claimant gain an amount: the
-// lowest priority first, and then the largest share. If Ann has 6 cores, Ben 4 and Cy 2, Cy can gain a core
+// tenantsToPreempt returns the tenants from which the ratios might let a claimant gain an amount: the
+// lowest priority first, and then the highest ratio. If Ann has 6 cores, Ben 4 and Cy 2, Cy can gain a core
 // from Ann or Ben, in that order. With 4 each the list is empty, so a fair cluster costs no search.
 func (s *Search) tenantsToPreempt(claimant model.Tenant, gain model.Amount) (tenants []*victimTenant) {
 	for _, t := range s.tenants {
@@ -93,7 +93,6 @@ func (s *Search) processesOf(t *victimTenant) []*model.Executor {
 	for _, id := range t.jobs {
 		s.v.ExecutorsOf(id, add)
 	}
-	noDemand := &fairshare.Demand{} // all requests share the list, so no request's resources may affect its order
-	s.sortVictims(t.processes, noDemand)
+	s.sortVictims(t.processes)
 	return t.processes
 }

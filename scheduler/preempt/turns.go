@@ -18,19 +18,8 @@ const turnMs = 30 * 60 * 1000
 // go, so Planner.lastReservedTick would otherwise grow for ever.
 const forgetGrantMs = 24 * 3600 * 1000
 
-// slot is the right to one reservation at a time. A tenant has two: one for the applications of its
-// cluster-mode drivers, and one for its other work. With only one, Ann's large job could take it and wait
-// for her driver to end, while that driver needs it to get an executor.
-type slot struct {
-	tenant       model.Tenant
-	forDriverApp bool
-}
-
-// slotOf returns the slot that the reservation of a job would take.
-func (s *Search) slotOf(id model.JobID) slot {
-	job := s.trial.Job(id)
-	return slot{tenant: job.Tenant(), forDriverApp: job.Spec.Driver != ""}
-}
+// maxReservations bounds the stalled reservations of one tenant, each of which visits all workers in each wave.
+const maxReservations = 8
 
 // turnGroup is equal for the demands whose reservations take turns: those with the same priority, labels
 // and named resources. A job that waits for GPUs thus does not delay one that needs only cores.
@@ -42,7 +31,7 @@ func (s *Search) turnGroup(demand *fairshare.Demand) string {
 
 // grantReservations returns the claims that start new reservations, for due work that found no claim in
 // this wave. current has the existing reservations, oldest first. nextTurnAt is the tick at which a turn
-// that keeps other work waiting ends, or 0.
+// that keeps other work waiting ends or a reservation becomes overdue, or 0.
 //
 // If Ann and then Ben submit a large job, Ann gets a reservation. Ben gets his as soon as she has claimed
 // or is stalled, and at the latest turnMs after hers began.
@@ -50,20 +39,23 @@ func (p *Planner) grantReservations(
 	s *Search, due map[model.Tenant][]*wait, current []Reservation,
 ) (grants []model.Claim, nextTurnAt int64) {
 	now := s.v.Tick()
-	slotTaken := make(map[slot]bool)
+	reserved := make(map[model.Tenant][]*Reservation)
 	turnEndsAt := make(map[string]int64) // by turnGroup
 	for i := range current {
 		r := &current[i]
 		if s.hasClaim[r.Claimant] {
 			continue // it has just succeeded
 		}
-		slotTaken[s.slotOf(r.Claimant)] = true
+		reserved[r.Tenant] = append(reserved[r.Tenant], r)
+		if overdueAt := r.ReservedTick + fairshare.OverdueMs; overdueAt > now {
+			nextTurnAt = sooner(nextTurnAt, overdueAt)
+		}
 		if !r.Stalled {
 			turnEndsAt[s.turnGroup(&r.Demand)] = r.ReservedTick + turnMs
 		}
 	}
 
-	applicants := s.applicants(due, slotTaken)
+	applicants := s.applicants(due, reserved)
 	p.sortApplicants(s, applicants)
 	for _, req := range applicants {
 		group := s.turnGroup(&req.Demand)
@@ -81,23 +73,30 @@ func (p *Planner) grantReservations(
 	return grants, nextTurnAt
 }
 
-// applicants returns the requests that should get a reservation when it is their turn: for each free slot,
-// the first waiting work that cannot run. It marks their slots as taken.
+// applicants returns the requests that should get a reservation when it is their turn: for each tenant whose
+// reservations are all stalled, the first waiting work of another shape that cannot run.
 //
-// If Ann has a shell that runs and wants more executors, and then two jobs that wait, her first job applies.
-func (s *Search) applicants(due map[model.Tenant][]*wait, slotTaken map[slot]bool) (applicants []*request) {
-	for _, waits := range due {
+// If Ann's job for the whole cluster waits for her driver to end, her next job of that size would wait just as long.
+// But the driver's application has another shape, and so gets a reservation too.
+func (s *Search) applicants(
+	due map[model.Tenant][]*wait, reserved map[model.Tenant][]*Reservation,
+) (applicants []*request) {
+	for tenant, waits := range due {
+		own := reserved[tenant]
+		if len(own) >= maxReservations || slices.ContainsFunc(own, func(r *Reservation) bool { return !r.Stalled }) {
+			continue
+		}
 		slices.SortFunc(waits, compareWaits)
 		for _, w := range waits {
-			if s.hasClaim[w.id] || w.reservedTick > 0 || slotTaken[s.slotOf(w.id)] {
+			if s.hasClaim[w.id] || w.reservedTick > 0 || !w.cannotRun {
 				continue
 			}
 			req, ok := s.reservableRequest(w.id)
-			if !ok || !req.CannotRun {
-				continue
+			sameShape := func(r *Reservation) bool { return r.shape == req.shape() }
+			if ok && req.CannotRun && !slices.ContainsFunc(own, sameShape) {
+				applicants = append(applicants, req)
+				break
 			}
-			slotTaken[s.slotOf(w.id)] = true
-			applicants = append(applicants, req)
 		}
 	}
 	return applicants

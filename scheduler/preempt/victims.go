@@ -78,12 +78,15 @@ func (s *Search) possibleVictimsOn(req *request, d draft, id model.WorkerID, roo
 	if room.Overdrawn() {
 		return nil
 	}
-	s.sortVictims(possible, &req.Demand)
+	s.sortVictims(possible)
+	if len(req.Size.Resources) > 0 { // one round for the named resources and one for the rest; see helps
+		return slices.Repeat(possible, 2)
+	}
 	return possible
 }
 
 // possibleVictimsInQueue returns processes of the claimant's own queue, on any worker, that a draft could
-// add as victims: those that are stopping anyway, then borrowers, then those of users with larger shares.
+// add as victims: those that are stopping anyway, then borrowers, then those of users with higher ratios.
 //
 // They help if the obstacle is the queue's limit and not a full worker. Suppose that a queue is limited to
 // 4 cores, and Ann runs 1 core on each of four workers. Ben's executor of 2 cores fits anywhere, but only
@@ -123,11 +126,16 @@ func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*mode
 func (s *Search) addVictims(
 	req *request, d draft, effect *fairshare.Effect, possible []*model.Executor,
 ) (draft, *fairshare.Effect) {
+	first, firstEffect := d, effect
 	for _, victim := range possible {
 		if !s.helps(req, effect, victim) || slices.Contains(d.victims, victim) {
 			continue
 		}
 		next, nextEffect, allowed := s.tryVictim(req, d, effect, victim)
+		if !allowed && effect != firstEffect { // it may be allowed, and enough, without the victims before it
+			next, nextEffect, allowed = s.tryVictim(req, first, firstEffect, victim)
+			allowed = allowed && nextEffect.Problem == fairshare.NoProblem
+		}
 		if !allowed {
 			continue
 		}
@@ -151,12 +159,16 @@ func (s *Search) helps(req *request, effect *fairshare.Effect, process *model.Ex
 		return tenant.Queue == req.Tenant.Queue
 	}
 	room := effect.Room(process.Worker)
-	for name := range process.Resources {
-		if room.Resources[name] < 0 {
+	// Named resources come first. Suppose that Ben needs 2 cores and 2 GPUs, and Ann may lose 2 cores. Victims without
+	// a GPU would use that up in vain.
+	lacksNamed := false
+	for name, n := range room.Resources {
+		if n < 0 && len(process.Resources[name]) > 0 {
 			return true
 		}
+		lacksNamed = lacksNamed || n < 0
 	}
-	return room.Cores < 0 || room.MemoryMiB < 0 // every process frees both
+	return !lacksNamed && room.Overdrawn() // every process frees cores and memory
 }
 
 // tryVictim returns a draft with one more victim, and its new effect. If the victim's gang cannot run
@@ -199,60 +211,42 @@ func (s *Search) restOfGang(req *request, d draft, victim *model.Executor) (memb
 	return members
 }
 
-// sortVictims puts the best victim for a demand first. Each comparison breaks the ties of those before it.
-func (s *Search) sortVictims(victims []*model.Executor, demand *fairshare.Demand) {
-	type jobProfile struct {
-		job     model.JobID
-		profile int
+// loss is what ends with a victim. Less is better.
+type loss int
+
+const (
+	noLoss loss = iota // it is stopping anyway
+	oneExecutor
+	wholeGang
+	wholeJob // it is a driver
+)
+
+func (s *Search) lossOf(victim *model.Executor) loss {
+	switch {
+	case !victim.State.Live():
+		return noLoss
+	case model.IsDriver(victim.Job):
+		return wholeJob
+	case model.BreaksGang(s.trial.Job(victim.Job), victim.Profile, 1):
+		return wholeGang
 	}
-	ranks := make(map[jobProfile]victimRank)
+	return oneExecutor
+}
+
+// sortVictims puts the best victim first. Each comparison breaks the ties of those before it.
+func (s *Search) sortVictims(victims []*model.Executor) {
+	standings := make(map[model.JobID]fairshare.Standing)
 	for _, victim := range victims {
-		key := jobProfile{victim.Job, victim.Profile}
-		if _, known := ranks[key]; !known {
-			ranks[key] = s.rankOf(victim, demand)
+		if _, known := standings[victim.Job]; !known {
+			standings[victim.Job] = s.trial.Standing(s.trial.Job(victim.Job).Tenant())
 		}
 	}
 	slices.SortFunc(victims, func(a, b *model.Executor) int {
-		rankA := ranks[jobProfile{a.Job, a.Profile}]
-		rankB := ranks[jobProfile{b.Job, b.Profile}]
 		return cmp.Or(
-			trueFirst(!a.State.Live(), !b.State.Live()), // it is stopping anyway
-			trueFirst(rankA.hasWantedResource, rankB.hasWantedResource),
-			trueFirst(rankA.isExecutor, rankB.isExecutor),
-			cmp.Compare(rankA.standing.Priority, rankB.standing.Priority), // the lowest priority
-			trueFirst(rankA.stopsAlone, rankB.stopsAlone),
-			rankB.standing.Compare(rankA.standing),  // the largest share
-			cmp.Compare(b.PlacedTick, a.PlacedTick), // the newest, which has the least work and data to lose
-			b.Ref().Compare(a.Ref()),                // the order must be deterministic
+			cmp.Compare(s.lossOf(a), s.lossOf(b)),
+			standings[b.Job].Compare(standings[a.Job]), // the lowest priority, and then the highest ratio
+			cmp.Compare(b.PlacedTick, a.PlacedTick),    // the newest, which has the least work and data to lose
+			b.Ref().Compare(a.Ref()),                   // the order must be deterministic
 		)
 	})
-}
-
-// victimRank is what makes a process a good victim. It is the same for all processes of one job
-// and profile, so it is computed once for them.
-type victimRank struct {
-	// hasWantedResource is set if it has a named resource that the claimant asks for. Suppose that Ben needs
-	// 2 cores and 2 GPUs, and Ann may lose 2 cores. Victims without a GPU would use that up in vain.
-	hasWantedResource bool
-
-	isExecutor bool // and not a driver
-	stopsAlone bool // no gang has to stop with it
-	standing   fairshare.Standing
-}
-
-// rankOf returns the rank of a process as a victim of a demand.
-func (s *Search) rankOf(victim *model.Executor, demand *fairshare.Demand) victimRank {
-	const onlyThisVictim = 1
-	job := s.trial.Job(victim.Job)
-	rank := victimRank{
-		isExecutor: !job.IsDriver(),
-		stopsAlone: !model.BreaksGang(job, victim.Profile, onlyThisVictim),
-		standing:   s.trial.Standing(job.Tenant()),
-	}
-	for name := range demand.Size.Resources {
-		if len(victim.Resources[name]) > 0 {
-			rank.hasWantedResource = true
-		}
-	}
-	return rank
 }

@@ -53,7 +53,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 		p.waits = nil
 		p.waitCounts = nil
 		p.Closed = nil
-		p.Uncontested = scheduler.Uncontested{}
+		p.Levels = nil
 		return
 	}
 	if p.waits == nil || changed.All {

@@ -78,7 +78,7 @@ func (s *Search) backlogsOf(due map[model.Tenant][]*wait) (backlogs []*backlog) 
 }
 
 // compareBacklogs orders tenants by who claims next: the highest priority, then the oldest reservation,
-// then the smallest share, then the work that a scheduling pass would place first.
+// then the lowest ratio, then the work that a scheduling pass would place first.
 func (s *Search) compareBacklogs(a, b *backlog) int {
 	return cmp.Or(
 		cmp.Compare(b.standing.Priority, a.standing.Priority),

@@ -128,7 +128,7 @@ STRESS = GOGC=400 $(GO) test -tags stats -count=1 -v $(call timeout,3h)
 stress: export HEARTH_TEST_FULL := 1
 stress: build netns-tools ## check statistical claims and run tests at full scale; takes hours and needs an idle machine
 	$(STRESS) -run '^TestStats' $(call packages_with,TestStats)
-	$(STRESS) -run '^TestPreemption_InvariantsAndTermination$$' ./fsm
+	HEARTH_SIM_FIRST_SEED=$$(date +%-j)00000 $(filter-out -v,$(STRESS)) -run '_(InvariantsAndTermination|EveryWaitEnds)$$' ./scheduler/preempt
 	HEARTH_SIM_SEEDS=1 $(STRESS) -run '^TestSim(Scheduling|Accounting|Processes|Workers)_' ./test/testcluster
 	$(STRESS) ./test/flood
 	$(STRESS) ./gossip ./workerd/supervisor ./raftnode/store \

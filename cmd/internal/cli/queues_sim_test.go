@@ -49,7 +49,8 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 		app := c.Submit(spec)
 		c.Running(app, 2, 10*time.Second)
 		s.expect("queue list -o wide", cmdutil.ExitOK, "capacity: 4 cores, 8g",
-			"FAIR ALLOCATED USED WAITING", "^etl 3 -1 2 cores, 2g 50% 50% 2 cores, .* no anyone$", `^ \S+ - - - 50% 50% 2 cores`)
+			"ALLOCATED ENTITLED USED WAITING", `^etl 3 -1 2 cores, 2g 50% 2 cores, \S+ 2 cores, .* no anyone$`,
+			`^ \S+ - - - 50% 2 cores, \S+ 2 cores`)
 
 		s.expect("queue delete etl", cmdutil.ExitFailed, "queue etl still has active work", string(app))
 		c.Kill(app)

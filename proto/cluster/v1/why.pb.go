@@ -763,6 +763,7 @@ type LoadView struct {
 	RunningJobs   int64                  `protobuf:"varint,6,opt,name=running_jobs,json=runningJobs,proto3" json:"running_jobs,omitempty"`
 	WaitingJobs   int64                  `protobuf:"varint,7,opt,name=waiting_jobs,json=waitingJobs,proto3" json:"waiting_jobs,omitempty"`
 	Used          *UsedView              `protobuf:"bytes,8,opt,name=used,proto3" json:"used,omitempty"`
+	Entitlement   *AmountView            `protobuf:"bytes,9,opt,name=entitlement,proto3" json:"entitlement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -849,6 +850,13 @@ func (x *LoadView) GetWaitingJobs() int64 {
 func (x *LoadView) GetUsed() *UsedView {
 	if x != nil {
 		return x.Used
+	}
+	return nil
+}
+
+func (x *LoadView) GetEntitlement() *AmountView {
+	if x != nil {
+		return x.Entitlement
 	}
 	return nil
 }
@@ -1486,7 +1494,7 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmax_cores\x18\x02 \x01(\x03R\bmaxCores\x12$\n" +
 	"\x0emax_memory_mib\x18\x03 \x01(\x03R\fmaxMemoryMib\x12/\n" +
-	"\x04load\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.LoadViewR\x04load\"\xc9\x02\n" +
+	"\x04load\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.LoadViewR\x04load\"\x8a\x03\n" +
 	"\bLoadView\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\x01R\x05share\x12\x1d\n" +
 	"\n" +
@@ -1496,7 +1504,8 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\twants_all\x18\x05 \x01(\bR\bwantsAll\x12!\n" +
 	"\frunning_jobs\x18\x06 \x01(\x03R\vrunningJobs\x12!\n" +
 	"\fwaiting_jobs\x18\a \x01(\x03R\vwaitingJobs\x12/\n" +
-	"\x04used\x18\b \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\"\xd7\x01\n" +
+	"\x04used\x18\b \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12?\n" +
+	"\ventitlement\x18\t \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\ventitlement\"\xd7\x01\n" +
 	"\n" +
 	"DemandView\x121\n" +
 	"\x04size\x18\x01 \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\x04size\x12D\n" +
@@ -1611,26 +1620,27 @@ var file_cluster_v1_why_proto_depIdxs = []int32{
 	17, // 10: hearth.cluster.v1.LoadView.allocated:type_name -> hearth.cluster.v1.AmountView
 	17, // 11: hearth.cluster.v1.LoadView.waiting:type_name -> hearth.cluster.v1.AmountView
 	18, // 12: hearth.cluster.v1.LoadView.used:type_name -> hearth.cluster.v1.UsedView
-	17, // 13: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
-	15, // 14: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
-	16, // 15: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	12, // 16: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
-	12, // 17: hearth.cluster.v1.UsageView.total:type_name -> hearth.cluster.v1.UsageRow
-	11, // 18: hearth.cluster.v1.UsageView.ranking:type_name -> hearth.cluster.v1.UsageRanking
-	13, // 19: hearth.cluster.v1.UsageRow.core_hours:type_name -> hearth.cluster.v1.UsageHours
-	13, // 20: hearth.cluster.v1.UsageRow.gib_hours:type_name -> hearth.cluster.v1.UsageHours
-	14, // 21: hearth.cluster.v1.UsageRow.job:type_name -> hearth.cluster.v1.UsageJob
-	0,  // 22: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
-	19, // 23: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
-	9,  // 24: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
-	1,  // 25: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
-	4,  // 26: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
-	10, // 27: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
-	25, // [25:28] is the sub-list for method output_type
-	22, // [22:25] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	17, // 13: hearth.cluster.v1.LoadView.entitlement:type_name -> hearth.cluster.v1.AmountView
+	17, // 14: hearth.cluster.v1.DemandView.size:type_name -> hearth.cluster.v1.AmountView
+	15, // 15: hearth.cluster.v1.DemandView.require:type_name -> hearth.cluster.v1.DemandView.RequireEntry
+	16, // 16: hearth.cluster.v1.UsageView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	12, // 17: hearth.cluster.v1.UsageView.rows:type_name -> hearth.cluster.v1.UsageRow
+	12, // 18: hearth.cluster.v1.UsageView.total:type_name -> hearth.cluster.v1.UsageRow
+	11, // 19: hearth.cluster.v1.UsageView.ranking:type_name -> hearth.cluster.v1.UsageRanking
+	13, // 20: hearth.cluster.v1.UsageRow.core_hours:type_name -> hearth.cluster.v1.UsageHours
+	13, // 21: hearth.cluster.v1.UsageRow.gib_hours:type_name -> hearth.cluster.v1.UsageHours
+	14, // 22: hearth.cluster.v1.UsageRow.job:type_name -> hearth.cluster.v1.UsageJob
+	0,  // 23: hearth.cluster.v1.Explain.Why:input_type -> hearth.cluster.v1.WhyRequest
+	19, // 24: hearth.cluster.v1.Explain.Queues:input_type -> hearth.cluster.v1.Empty
+	9,  // 25: hearth.cluster.v1.Explain.Usage:input_type -> hearth.cluster.v1.UsageRequest
+	1,  // 26: hearth.cluster.v1.Explain.Why:output_type -> hearth.cluster.v1.WhyView
+	4,  // 27: hearth.cluster.v1.Explain.Queues:output_type -> hearth.cluster.v1.QueuesView
+	10, // 28: hearth.cluster.v1.Explain.Usage:output_type -> hearth.cluster.v1.UsageView
+	26, // [26:29] is the sub-list for method output_type
+	23, // [23:26] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_why_proto_init() }

@@ -3015,7 +3015,7 @@ type Executor struct {
 	MaxRssMib       int64       `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
 	UsedMemoryMibMs int64       `protobuf:"varint,30,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
 	ReservedTick    int64       `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
-	Claimed         bool        `protobuf:"varint,36,opt,name=claimed,proto3" json:"claimed,omitempty"`                               // started with a reservation, on a hold with cross_queue
+	Shielded        bool        `protobuf:"varint,36,opt,name=shielded,proto3" json:"shielded,omitempty"`                             // placed on a hold with a reserved_tick
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3267,9 +3267,9 @@ func (x *Executor) GetReservedTick() int64 {
 	return 0
 }
 
-func (x *Executor) GetClaimed() bool {
+func (x *Executor) GetShielded() bool {
 	if x != nil {
-		return x.Claimed
+		return x.Shielded
 	}
 	return false
 }
@@ -5097,7 +5097,7 @@ type Hold struct {
 	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Cores         int32                  `protobuf:"varint,4,opt,name=cores,proto3" json:"cores,omitempty"`
 	UntilTick     int64                  `protobuf:"varint,5,opt,name=until_tick,json=untilTick,proto3" json:"until_tick,omitempty"`
-	CrossQueue    bool                   `protobuf:"varint,6,opt,name=cross_queue,json=crossQueue,proto3" json:"cross_queue,omitempty"` // its claim preempted another queue of the same priority
+	ReservedTick  int64                  `protobuf:"varint,6,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the claimant, if the process will be shielded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5167,11 +5167,11 @@ func (x *Hold) GetUntilTick() int64 {
 	return 0
 }
 
-func (x *Hold) GetCrossQueue() bool {
+func (x *Hold) GetReservedTick() int64 {
 	if x != nil {
-		return x.CrossQueue
+		return x.ReservedTick
 	}
-	return false
+	return 0
 }
 
 // The usage of one user in one queue during one day. model.UsageSums documents the sums.
@@ -6439,7 +6439,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x10latest_event_log\x18U \x01(\tR\x0elatestEventLog\x12\x1d\n" +
 	"\n" +
 	"history_of\x18V \x01(\tR\thistoryOf\x12\x18\n" +
-	"\aconnect\x18W \x01(\bR\aconnect\"\xd3\a\n" +
+	"\aconnect\x18W \x01(\bR\aconnect\"\xd5\a\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -6479,8 +6479,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\x1c \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12+\n" +
 	"\x12used_memory_mib_ms\x18\x1e \x01(\x03R\x0fusedMemoryMibMs\x12#\n" +
-	"\rreserved_tick\x18# \x01(\x03R\freservedTick\x12\x18\n" +
-	"\aclaimed\x18$ \x01(\bR\aclaimed\"\xda\x02\n" +
+	"\rreserved_tick\x18# \x01(\x03R\freservedTick\x12\x1a\n" +
+	"\bshielded\x18$ \x01(\bR\bshielded\"\xda\x02\n" +
 	"\rBatchProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x126\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1c.hearth.replog.v1.BatchIndexR\awaiting\x12\x16\n" +
@@ -6665,16 +6665,15 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
 	"\x15max_rss_allocated_mib\x18\n" +
-	" \x01(\x03R\x12maxRssAllocatedMib\"\xb0\x01\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib\"\xb4\x01\n" +
 	"\x04Hold\x12\x18\n" +
 	"\aprofile\x18\x01 \x01(\x05R\aprofile\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x14\n" +
 	"\x05cores\x18\x04 \x01(\x05R\x05cores\x12\x1d\n" +
 	"\n" +
-	"until_tick\x18\x05 \x01(\x03R\tuntilTick\x12\x1f\n" +
-	"\vcross_queue\x18\x06 \x01(\bR\n" +
-	"crossQueue\"\xa9\x02\n" +
+	"until_tick\x18\x05 \x01(\x03R\tuntilTick\x12#\n" +
+	"\rreserved_tick\x18\x06 \x01(\x03R\freservedTick\"\xa9\x02\n" +
 	"\vUsageRecord\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +

@@ -42,8 +42,9 @@ func newQueueList(s cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(s, &cobra.Command{
 		Use:   "list",
 		Short: "List the queues, with their limits and shares",
-		Long: `List each queue and, indented, the users with jobs in it. SHARE is the largest
-fraction of any resource that is ALLOCATED, and FAIR the fraction that is due.
+		Long: `List each queue and, indented, the users with jobs in it. ENTITLED is the fair
+part of the cluster, given what everyone asks for. With policy=fair, preemption
+moves ALLOCATED towards it. SHARE is the largest allocated fraction of any resource.
 A user's LIMIT applies to all queues together.
 
 -o wide adds USED, which is what the processes really consume. It is "-" if that
@@ -69,10 +70,10 @@ func queuesTable(w io.Writer, v api.QueuesView) error {
 	if !slices.ContainsFunc(v.Queues, restricted) {
 		wideOnly = append(wideOnly, "SUBMITTERS")
 	}
-	t := cmdutil.NewTable(w, "QUEUE", "WEIGHT", "PRIORITY", "LIMIT", "SHARE", "FAIR", "ALLOCATED", "USED",
+	t := cmdutil.NewTable(w, "QUEUE", "WEIGHT", "PRIORITY", "LIMIT", "SHARE", "ALLOCATED", "ENTITLED", "USED",
 		"WAITING", "PREEMPTIBLE", "SUBMITTERS").
 		WideOnly(wideOnly...).OmitEmpty("LIMIT").Shorten("SUBMITTERS").
-		Spare("SUBMITTERS", "WEIGHT", "PRIORITY", "ALLOCATED", "WAITING", "FAIR")
+		Spare("SUBMITTERS", "SHARE", "PRIORITY", "WEIGHT", "WAITING", "ENTITLED")
 	load := func(maxCores int, maxMemoryMiB int64, l api.LoadView) []any {
 		waiting := amountText(l.Waiting)
 		if l.WantsAll {
@@ -80,8 +81,8 @@ func queuesTable(w io.Writer, v api.QueuesView) error {
 		}
 		return []any{
 			amountText(api.AmountView{Cores: maxCores, MemoryMiB: maxMemoryMiB}),
-			fmt.Sprintf("%.0f%%", 100*l.Share), fmt.Sprintf("%.0f%%", 100*l.FairShare),
-			amountText(l.Allocated), usedText(l.Used), waiting,
+			fmt.Sprintf("%.0f%%", 100*l.Share),
+			amountText(l.Allocated), amountText(l.Entitlement), usedText(l.Used), waiting,
 		}
 	}
 	for _, q := range v.Queues {

@@ -116,7 +116,7 @@ func TestTables_KeepWhatUsersType(t *testing.T) {
 	queue := api.QueueView{Name: "analytics-interactive", MaxCores: 1024, MaxMemoryMiB: 512 << 10, Load: api.LoadView{Allocated: amount, Waiting: amount}}
 	text := render(t, cmdutil.FormatTable, func(w io.Writer) error { return queuesTable(w, api.QueuesView{Queues: []api.QueueView{queue}}) })
 	wantFit(t, text)
-	wantWords(t, text, "analytics-interactive 1024 cores, 512g 0%")
+	wantWords(t, text, "analytics-interactive 1024 cores, 512g 1024 cores, 512g, 16 gpu")
 
 	event := api.AuditView{Principal: longName, Action: "start connect server", Object: longText, Outcome: model.AuditOK}
 	text = render(t, cmdutil.FormatTable, func(w io.Writer) error { return auditTable(w, []api.AuditView{event}, false) })

@@ -1,4 +1,4 @@
-package fsm
+package preempt_test
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// example is an example of docs/scheduling.md. Each worker has 16 GiB and two GPUs.
+// example is an example of the rules. Each worker has 16 GiB and two GPUs.
 type example struct {
 	workers, cores int
 	settings       string // NAME=VALUE, separated by spaces
@@ -27,7 +27,7 @@ type moment struct {
 type event func(*exampleRun)
 
 type exampleRun struct {
-	*sharing
+	*cluster
 	names []string // in submission order
 	ids   map[string]model.JobID
 }
@@ -38,24 +38,17 @@ func (r *exampleRun) add(name string, submit *replogv1.Command) {
 	res := r.must(fromUser(strings.TrimRight(name, "0123456789"), submit))
 	r.names = append(r.names, name)
 	r.ids[name] = res.Job
-	if res.Job == "" {
-		r.ids[name] = res.Job
-	}
 }
 
 func submits(name string, spec model.JobSpec) event {
-	return func(r *exampleRun) { r.add(name, regApp(spec)) }
-}
-
-func submitsDriver(name string, spec model.JobSpec) event {
-	return func(r *exampleRun) { r.add(name, submitDriver(spec)) }
+	return func(r *exampleRun) { r.add(name, submitJob(spec)) }
 }
 
 // registers submits an application of a running driver.
 func registers(name, driver string, spec model.JobSpec) event {
 	return func(r *exampleRun) {
 		spec.Driver, spec.Attempt = r.ids[driver], 1
-		r.add(name, regApp(spec))
+		r.add(name, submitJob(spec))
 	}
 }
 
@@ -110,8 +103,7 @@ func (r *exampleRun) state() string {
 
 func (ex example) run(t *testing.T) {
 	t.Parallel()
-	r := &exampleRun{sharing: fairCluster(t, ex.workers, ex.cores), ids: make(map[string]model.JobID)}
-	r.f.check = false // for speed
+	r := &exampleRun{cluster: fairCluster(t, ex.workers, ex.cores), ids: make(map[string]model.JobID)}
 	for pair := range strings.FieldsSeq(ex.settings) {
 		name, value, _ := strings.Cut(pair, "=")
 		r.must(setting(name, value))
@@ -129,12 +121,11 @@ func (ex example) run(t *testing.T) {
 	}
 }
 
-// The names are the headings of docs/scheduling.md. Change the page and the test together. The page's
-// example of taking cores back is TestReservation_LaterWorkOfItsUserDoesNotExposeIt.
+// The names are the rules of docs/fair-scheduling.md and the headings of docs/scheduling.md, whose examples are here.
 func TestScheduling_DocumentedExamples(t *testing.T) {
 	t.Parallel()
 	for _, examples := range []map[string]example{
-		shareExamples(), preemptionExamples(), reservationExamples(), turnExamples(), reservationLimitExamples(),
+		shareExamples(), preemptionExamples(), reservationExamples(), turnExamples(), levelExamples(),
 		driverReservationExamples(), headroomExamples(),
 	} {
 		for name, ex := range examples {
@@ -154,37 +145,37 @@ func shareExamples() map[string]example {
 		}}
 	}
 	return map[string]example{
-		"Fair shares/dominant resource": {1, 16, "", []moment{
+		"rule 4/dominant resource": {1, 16, "", []moment{
 			atMinute(0, "ann:10 bob:5",
 				submits("ann", withCores(sized(serviceSpec(16), 1024, 0), 2)),
 				submits("bob", sized(serviceSpec(16), 2048, 0))),
 		}},
-		"Fair shares/weights": {1, 16, "queue.etl.weight=3", []moment{
+		"rule 4/weights": {1, 16, "queue.etl.weight=3", []moment{
 			atMinute(0, "ann:6 bob:6 cy:4", submits("ann", inQueue(serviceSpec(16), "etl")),
 				submits("bob", inQueue(serviceSpec(16), "etl")), submits("cy", serviceSpec(16))),
 		}},
-		"Fair shares/unset cores": {1, 8, "", []moment{
+		"rule 4/unset cores": {1, 8, "", []moment{
 			atMinute(0, "ann:4 bob:4",
 				submits("ann", withCores(serviceSpec(1), 0)), submits("bob", withCores(serviceSpec(1), 0))),
 		}},
-		"Users who run only drivers": {1, 12, "", []moment{
+		"rule 8/drivers": {1, 12, "", []moment{
 			atMinute(0, "ann1:3 ann2:3 bob:6",
-				submitsDriver("ann1", driverWith(3)), submitsDriver("ann2", driverWith(3)),
+				submits("ann1", driverWith(3)), submits("ann2", driverWith(3)),
 				submits("bob", serviceSpec(12))),
 			atMinute(1, "ann1:3 ann2:3 bob:4 ann3:2", submits("ann3", withCores(serviceSpec(4), 2))),
 		}},
-		"Resources that nobody else wants/no rival": {1, 8, "", []moment{
+		"rules 3 and 8/no rival": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
 			atMinute(1, "ann:7 bob:1", submits("bob", bothGPUs)),
 		}},
-		"Resources that nobody else wants/a rival": {1, 8, "", []moment{
+		"rules 3 and 8/a rival": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
-			atMinute(1, "ann:7 bob:reserved cy:1", submits("bob", bothGPUs), submits("cy", bothGPUs)),
-			atMinute(2, "ann:7 bob:1", succeeds("cy")),
+			atMinute(1, "ann:7 bob:1 cy:reserved", submits("bob", bothGPUs), submits("cy", bothGPUs)),
+			atMinute(2, "ann:7 cy:1", succeeds("bob")),
 		}},
-		"Resources that nobody else wants/enough memory":    largeExecutors(4, "ann:4 bob:4"),
-		"Resources that nobody else wants/contested memory": largeExecutors(5, "ann:5 bob:3"),
-		"Resources that nobody else wants/partly free memory": {1, 8, "", []moment{
+		"rules 3 and 8/enough memory":    largeExecutors(4, "ann:4 bob:4"),
+		"rules 3 and 8/contested memory": largeExecutors(5, "ann:4 bob:4"),
+		"rules 3 and 8/partly free memory": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", sized(eight, 1<<10, 0))),
 			atMinute(1, "ann:8 bob:reserved", submits("bob", sized(batchSpec(1, 1), 12<<10, 0))),
 		}},
@@ -197,40 +188,40 @@ func preemptionExamples() map[string]example {
 	pair := inQueue(serviceSpec(2), "urgent")
 	driver := driverWith(1)
 	return map[string]example{
-		"Who may preempt whom/small executors": {1, 8, "", []moment{
+		"rules 6 and 7/small executors": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
 			atMinute(1, "ann:4 bob:4", submits("bob", eight)),
 			atMinute(2, "ann:3 bob:3 cy:2", submits("cy", eight)),
 		}},
-		"Who may preempt whom/a large process": {1, 8, "", []moment{
+		"rules 6 and 7/a large process": {1, 8, "", []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
 			atMinute(1, "ann:8 bob:reserved", submits("bob", batchWith(5))),
 		}},
-		"Who may preempt whom/a higher priority": {1, 8, priorities, []moment{
+		"rules 6 and 7/a higher priority": {1, 8, priorities, []moment{
 			atMinute(0, "ann:8", submits("ann", eight)),
 			atMinute(1, "ann:reserved bob:8", submits("bob", inQueue(eight, "urgent"))),
 		}},
-		"Who may preempt whom/drivers": {1, 4, priorities, []moment{
-			atMinute(0, "ann1:1 ann2:1 ann3:1 ann4:1", submitsDriver("ann1", driver), submitsDriver("ann2", driver),
-				submitsDriver("ann3", driver), submitsDriver("ann4", driver)),
+		"rules 6 and 7/drivers": {1, 4, priorities, []moment{
+			atMinute(0, "ann1:1 ann2:1 ann3:1 ann4:1", submits("ann1", driver), submits("ann2", driver),
+				submits("ann3", driver), submits("ann4", driver)),
 			atMinute(1, "ann1:1 ann2:1 ann3:1 bob:1", submits("bob", inQueue(eight, "urgent"))),
 		}},
-		"Which processes are chosen/lowest priority": {1, 8, priorities, []moment{
+		"rule 10/lowest priority": {1, 8, priorities, []moment{
 			atMinute(0, "ann:3 bob:5",
 				submits("ann", serviceSpec(3)), submits("bob", inQueue(serviceSpec(5), "normal"))),
 			atMinute(1, "ann:1 bob:5 cy:2", submits("cy", pair)),
 		}},
-		"Which processes are chosen/drivers last": {1, 8, priorities, []moment{
+		"rule 10/drivers last": {1, 8, priorities, []moment{
 			atMinute(0, "ann:3 bob:5",
-				submitsDriver("ann", driverWith(3)), submits("bob", inQueue(serviceSpec(5), "normal"))),
+				submits("ann", driverWith(3)), submits("bob", inQueue(serviceSpec(5), "normal"))),
 			atMinute(1, "ann:3 bob:3 cy:2", submits("cy", pair)),
 		}},
-		"Which processes are chosen/a gang is spared": {1, 8, "", []moment{
+		"rule 10/a gang is spared": {1, 8, "", []moment{
 			atMinute(0, "ann1:4", submits("ann1", serviceSpec(4))),
 			atMinute(1, "ann1:4 ann2:4", submits("ann2", gangOf(serviceSpec(4)))),
 			atMinute(2, "ann1:3 ann2:4 bob:1", submits("bob", batchWith(1))),
 		}},
-		"Which processes are chosen/queue at its limit": {4, 4, "queue.default.max_cores=4", []moment{
+		"rule 10/queue at its limit": {4, 4, "queue.default.max_cores=4", []moment{
 			atMinute(0, "ann:4", submits("ann", eight)),
 			atMinute(1, "ann:2 bob:2", submits("bob", batchWith(2))),
 		}},
@@ -252,29 +243,29 @@ func reservationExamples() map[string]example {
 		}}
 	}
 	return map[string]example{
-		"Reservations": {1, 8, "", []moment{
+		"rule 13": {1, 8, "", []moment{
 			atMinute(0, "ann:4", submits("ann", batchWith(4))),
 			atMinute(1, "ann:4 bob:reserved", submits("bob", batchWith(8))),
 			atMinute(2, "ann:4 bob:reserved cy:4", submits("cy", batchWith(4))),
 			atMinute(10, "bob:8 cy:reserved", succeeds("ann")),
 			atMinute(20, "cy:4", succeeds("bob")),
 		}},
-		"Reservations/own borrowers": {1, 8, "", []moment{
+		"rule 13/own borrowers": {1, 8, "", []moment{
 			atMinute(0, "ann:4 bob1:reserved", submits("ann", batchWith(4)), submits("bob1", batchWith(8))),
 			atMinute(2, "ann:4 bob1:reserved bob2:4", submits("bob2", batchWith(4))),
 			atMinute(10, "bob1:8 bob2:reserved", succeeds("ann")),
 		}},
-		"A waiter who already runs work/8 cores": olderWork(8, "ann1:4 ann2:8 bob:4"),
-		"A waiter who already runs work/9 cores": olderWork(9, "ann1:4 ann2:reserved bob:6"),
-		"Borrowers that cannot be preempted": {1, 8, "", []moment{
+		"rule 14/older work/8 cores": olderWork(8, "ann1:4 ann2:8 bob:4"),
+		"rule 14/older work/9 cores": olderWork(9, "ann1:4 ann2:9 bob:3"),
+		"rule 15": {1, 8, "", []moment{
 			atMinute(0, "ann:4 bob:reserved", submits("ann", batchWith(4)), submits("bob", batchWith(8))),
-			atMinute(10, "ann:4 bob:reserved cy:1", submitsDriver("cy", driverWith(1))),
+			atMinute(10, "ann:4 bob:reserved cy:1", submits("cy", driverWith(1))),
 			atMinute(15, "bob:reserved cy:1", succeeds("ann")),
-			atMinute(16, "bob:reserved cy:1 dee:reserved", submitsDriver("dee", driverWith(1))),
+			atMinute(16, "bob:reserved cy:1 dee:reserved", submits("dee", driverWith(1))),
 			atMinute(19, "bob:reserved cy:1 dee:reserved"),
 			atMinute(20, "bob:reserved cy:1 dee:1"),
 			atMinute(25, "bob:reserved dee:1", succeeds("cy")),
-			atMinute(26, "bob:reserved dee:1 eve:reserved", submitsDriver("eve", driverWith(1))),
+			atMinute(26, "bob:reserved dee:1 eve:reserved", submits("eve", driverWith(1))),
 			atMinute(39, "bob:reserved dee:1 eve:reserved"),
 			atMinute(40, "bob:reserved dee:1 eve:1"),
 		}},
@@ -285,7 +276,7 @@ func turnExamples() map[string]example {
 	all := batchWith(8)
 	bothGPUs := sized(batchSpec(1, 1), 512, 2)
 	return map[string]example{
-		"Users take turns": {1, 8, "", []moment{
+		"rule 11": {1, 8, "", []moment{
 			atMinute(0, "dee:8", submits("dee", all)),
 			atMinute(1, "dee:8 cy:reserved", submits("cy", all)),
 			atMinute(2, "dee:8 cy:reserved ann1:waits ann2:waits", submits("ann1", all), submits("ann2", all)),
@@ -293,47 +284,74 @@ func turnExamples() map[string]example {
 			atMinute(10, "cy:8 ann1:reserved ann2:waits bob:waits", succeeds("dee")),
 			atMinute(20, "ann1:8 ann2:waits bob:reserved", succeeds("cy")),
 		}},
-		"Users take turns/separate lines": {1, 8, "", []moment{
+		"rule 11/separate lines": {1, 8, "", []moment{
 			atMinute(0, "ann:1 bob:reserved", submits("ann", bothGPUs), submits("bob", bothGPUs)),
 			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
 		}},
-		"When the next turn begins/behind a limit": {1, 8, "user_cores=6", []moment{
+		"rules 11 and 12/behind a limit": {1, 8, "user_cores=6", []moment{
 			atMinute(0, "ann1:4 ann2:reserved", submits("ann1", batchWith(4)), submits("ann2", batchWith(4))),
 			atMinute(1, "ann1:4 ann2:reserved cy:reserved", submits("cy", batchWith(6))),
 		}},
-		"When the next turn begins/behind a job": {1, 8, "", []moment{
+		"rules 11 and 12/behind a job": {1, 8, "", []moment{
 			atMinute(0, "ann:1 bob:reserved", submits("ann", batchWith(1)), submits("bob", all)),
 			atMinute(1, "ann:1 bob:reserved cy:waits", submits("cy", all)),
 			atMinute(29, "ann:1 bob:reserved cy:waits"),
 			atMinute(30, "ann:1 bob:reserved cy:reserved"),
 		}},
-		"When the next turn begins/behind a service": {1, 8, "", []moment{
+		"rules 11 and 12/behind a service": {1, 8, "", []moment{
 			atMinute(0, "ann:1 bob:reserved", submits("ann", serviceSpec(1)), submits("bob", all)),
 			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
 		}},
 	}
 }
 
-func reservationLimitExamples() map[string]example {
-	blocked := func(rest ...moment) example {
-		return example{1, 8, "", append([]moment{
-			atMinute(0, "ann1:1 ann2:reserved", submits("ann1", batchWith(1)), submits("ann2", batchWith(8))),
-			atMinute(5, "ann1:1 ann2:reserved bob:4", submits("bob", batchWith(4))),
-		}, rest...)}
-	}
-	service := func(cores int, outcome string) example {
-		return example{1, 8, "", []moment{
-			atMinute(0, outcome, submits("ann", batchWith(6)), submits("bob", withCores(serviceSpec(1), cores))),
-		}}
-	}
+// In the first three, the victim must fall below its entitlement, because processes and workers cannot be divided.
+func levelExamples() map[string]example {
+	large := func(count, cores int) model.JobSpec { return withCores(serviceSpec(count), cores) }
 	return map[string]example{
-		"Limits on reservations/service of half":      service(4, "ann:6 bob:reserved"),
-		"Limits on reservations/service of more":      service(5, "ann:6 bob:waits"),
-		"Limits on reservations/own job ends in time": blocked(atMinute(20, "ann2:8 bob:reserved", succeeds("ann1"))),
-		"Limits on reservations/own job ends late": blocked(
-			atMinute(30, "ann1:1 ann2:reserved bob:4"),
-			atMinute(40, "ann2:reserved bob:4", succeeds("ann1")),
-		),
+		"rule 7/a driver takes a large executor": {1, 16, "", []moment{
+			atMinute(0, "ann:16", submits("ann", large(4, 4))),
+			atMinute(1, "ann:12 bob:1", submits("bob", driverWith(1))),
+		}},
+		"rule 7/a third user": {1, 16, "", []moment{
+			atMinute(0, "ann:8 bob:8", submits("ann", large(4, 4)), submits("bob", large(4, 4))),
+			atMinute(1, "ann:8 bob:4 cy:4", submits("cy", large(4, 4))),
+		}},
+		"rule 7/cores that nobody can use": {3, 32, "", []moment{
+			atMinute(0, "ann:90", submits("ann", large(30, 5))),
+			atMinute(1, "ann:85 bob:5", submits("bob", large(1, 5))),
+		}},
+		"rule 8/a queue with many users": {1, 16, "queue.class.weight=1", []moment{
+			atMinute(0, "ann:16", submits("ann", large(4, 4))),
+			atMinute(1, "ann:8 bob:4 cy:4 dee:reserved", submits("bob", inQueue(large(1, 4), "class")),
+				submits("cy", inQueue(large(1, 4), "class")), submits("dee", inQueue(large(1, 4), "class"))),
+		}},
+		"rule 2/a small demand": {1, 8, "", []moment{
+			atMinute(0, "ann:8", submits("ann", serviceSpec(8))),
+			atMinute(1, "ann:3 bob:3 cy:2", submits("bob", serviceSpec(8)), submits("cy", serviceSpec(2))),
+		}},
+		"rule 2/weights by preemption": {1, 16, "queue.etl.weight=3", []moment{
+			atMinute(0, "cy:16", submits("cy", serviceSpec(16))),
+			atMinute(1, "cy:4 ann:10 bob:2", submits("ann", inQueue(serviceSpec(16), "etl")), submits("bob", inQueue(serviceSpec(2), "etl"))),
+		}},
+		"rule 9/a large job that is its user's last executor": {2, 8, "queue.x.weight=1", []moment{
+			atMinute(0, "ann:8 bob:8", submits("ann", batchWith(8)), submits("bob", batchWith(8))),
+			atMinute(1, "ann:8 bob:8 cy:reserved", submits("cy", inQueue(batchWith(1), "x"))),
+		}},
+		"rule 9/last executors that fill the memory": {1, 16, "queue.x.weight=1", []moment{
+			atMinute(0, "ann:1 bob:1", submits("ann", sized(serviceSpec(1), 8<<10, 0)), submits("bob", sized(serviceSpec(1), 8<<10, 0))),
+			atMinute(1, "ann:1 bob:reserved cy:2", submits("cy", inQueue(sized(serviceSpec(2), 4<<10, 0), "x"))),
+		}},
+		"rule 9/a large job beside a small one": {1, 8, "", []moment{
+			atMinute(0, "ann1:1", submits("ann1", serviceSpec(1))),
+			atMinute(1, "ann1:1 ann2:7", submits("ann2", batchWith(7))),
+			atMinute(2, "ann1:reserved ann2:7 bob:1", submits("bob", batchWith(1))),
+		}},
+		"rule 14/older work at the level": {1, 8, "", []moment{
+			atMinute(0, "ann1:4 bob1:4", submits("ann1", batchWith(4)), submits("bob1", batchWith(4))),
+			atMinute(1, "ann1:4 bob1:4 ann2:reserved", submits("ann2", batchWith(4))),
+			atMinute(2, "ann1:4 ann2:reserved bob2:4", succeeds("bob1"), submits("bob2", serviceSpec(8))),
+		}},
 	}
 }
 
@@ -341,31 +359,31 @@ func driverReservationExamples() map[string]example {
 	protected := driverWith(1)
 	protected.Queue = "safe"
 	return map[string]example{
-		"Reservations of users with drivers/application of a driver": {1, 8, "", []moment{
-			atMinute(0, "ann1:1 bob:4", submitsDriver("ann1", driverWith(1)), submits("bob", batchWith(4))),
+		"rule 12/application of a driver": {1, 8, "", []moment{
+			atMinute(0, "ann1:1 bob:4", submits("ann1", driverWith(1)), submits("bob", batchWith(4))),
 			atMinute(1, "ann1:1 bob:4 ann2:reserved", submits("ann2", batchWith(8))),
 			atMinute(2, "ann1:1 bob:4 ann2:reserved ann3:reserved", registers("ann3", "ann1", batchWith(6))),
 			atMinute(3, "ann1:1 bob:4 ann2:reserved ann3:reserved cy:3", submits("cy", batchWith(3))),
 			atMinute(4, "ann1:1 ann2:reserved ann3:6 cy:reserved", succeeds("bob")),
 		}},
-		"Reservations of users with drivers/second driver": {1, 4, "", []moment{
-			atMinute(0, "ann1:1 bob:2", submitsDriver("ann1", driverWith(1)), submits("bob", batchWith(2))),
-			atMinute(1, "ann1:1 bob:2 ann2:reserved", submitsDriver("ann2", driverWith(3))),
+		"rule 12/second driver": {1, 4, "", []moment{
+			atMinute(0, "ann1:1 bob:2", submits("ann1", driverWith(1)), submits("bob", batchWith(2))),
+			atMinute(1, "ann1:1 bob:2 ann2:reserved", submits("ann2", driverWith(3))),
 			atMinute(2, "ann1:1 bob:2 ann2:reserved ann3:1", registers("ann3", "ann1", batchWith(1))),
 			atMinute(3, "ann1:1 ann2:reserved ann3:1", succeeds("bob")),
 		}},
-		"Borrowers that cannot be preempted/executors of a driver": {1, 8, "queue.safe.preemptible=false", []moment{
+		"rule 15/executors of a driver": {1, 8, "queue.safe.preemptible=false", []moment{
 			atMinute(0, "ann:4 bob:reserved", submits("ann", batchWith(4)), submits("bob", batchWith(8))),
-			atMinute(10, "ann:4 bob:reserved cy1:1", submitsDriver("cy1", protected)),
+			atMinute(10, "ann:4 bob:reserved cy1:1", submits("cy1", protected)),
 			atMinute(11, "bob:reserved cy1:1", succeeds("ann")),
 			atMinute(12, "bob:reserved cy1:1 cy2:2", registers("cy2", "cy1", batchWith(2))),
 		}},
-		"Borrowers that cannot be preempted/waiter with older work": {1, 8, "", []moment{
+		"rule 15/waiter with older work": {1, 8, "", []moment{
 			atMinute(0, "bob1:1 ann:4", submits("bob1", batchWith(1)), submits("ann", batchWith(4))),
 			atMinute(1, "bob1:1 ann:4 bob2:reserved", submits("bob2", batchWith(7))),
-			atMinute(10, "bob1:1 ann:4 bob2:reserved cy:1", submitsDriver("cy", driverWith(1))),
+			atMinute(10, "bob1:1 ann:4 bob2:reserved cy:1", submits("cy", driverWith(1))),
 			atMinute(11, "bob1:1 bob2:reserved cy:1", succeeds("ann")),
-			atMinute(12, "bob1:1 bob2:reserved cy:1 dee:1", submitsDriver("dee", driverWith(1))),
+			atMinute(12, "bob1:1 bob2:reserved cy:1 dee:waits", submits("dee", driverWith(1))),
 		}},
 	}
 }
@@ -374,7 +392,7 @@ func headroomExamples() map[string]example {
 	three := func(cores int, settings string, executorCores int, outcome string) example {
 		d := sparkDriverWith(2, executorCores)
 		return example{1, cores, "policy=fifo " + settings, []moment{
-			atMinute(0, outcome, submitsDriver("ann1", d), submitsDriver("ann2", d), submitsDriver("ann3", d)),
+			atMinute(0, outcome, submits("ann1", d), submits("ann2", d), submits("ann3", d)),
 		}}
 	}
 	return map[string]example{

@@ -1,4 +1,4 @@
-package fsm
+package preempt_test
 
 import (
 	"fmt"
@@ -16,21 +16,21 @@ import (
 )
 
 // submit submits a job of one process, which succeeds after some seconds unless they are 0.
-func (s *sharing) submit(user string, cores int, seconds int64) model.JobID {
+func (s *cluster) submit(user string, cores int, seconds int64) model.JobID {
 	spec := batchSpec(1, 1)
 	spec.Profile.Cores = cores
-	id := s.must(fromUser(user, regApp(spec))).Job
+	id := s.must(fromUser(user, submitJob(spec))).Job
 	s.runMs[id] = seconds * 1000
 	return id
 }
 
-func (s *sharing) finished(id model.JobID) bool {
+func (s *cluster) finished(id model.JobID) bool {
 	j, ok := s.v().Job(id)
 	return !ok || j.State.Terminal()
 }
 
 // submitAny submits a driver, batch job, singleton or gang that fits on the idle cluster and runs for 3 to 12 s.
-func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model.JobID) {
+func (s *cluster) submitAny(t model.Tenant, workers int, cores ...int) (id model.JobID) {
 	spec := batchSpec(1, 1)
 	spec.Queue, spec.Profile = t.Queue, model.Profile{Cores: pickOf(s, cores...), MemoryMiB: pickOf[int64](s, 512, 512, 4096)}
 	spec.Profile.MemoryMiB *= int64(spec.Profile.Cores)
@@ -45,66 +45,65 @@ func (s *sharing) submitAny(t model.Tenant, workers int, cores ...int) (id model
 		d := driverOf(false)
 		d.Queue, d.Require = spec.Queue, spec.Require
 		d.Profile.Cores, d.Profile.MemoryMiB, d.Profile.Resources = spec.Profile.Cores, spec.Profile.MemoryMiB, spec.Profile.Resources
-		id = s.must(fromUser(t.User, submitDriver(d))).Job
+		id = s.must(fromUser(t.User, submitJob(d))).Job
 	case 1:
 		spec.Executors, spec.Completions, spec.MinExecutors = workers, workers, workers
 	case 2:
 		spec.Disconnect = model.DisconnectSingleton
 	}
 	if id == "" {
-		id = s.must(fromUser(t.User, regApp(spec))).Job
+		id = s.must(fromUser(t.User, submitJob(spec))).Job
 	}
 	s.runMs[id] = 3000 + s.rnd.Int64N(9000)
 	return id
 }
 
-// Three users always have small work waiting. The large work of two others must run to its end regardless.
+// Three users always have small work waiting. The large work of two others must run to its end regardless, although
+// one of them may already run a service.
 func TestReservation_EveryWaitEnds(t *testing.T) {
 	t.Parallel()
-	for i := range uint64(testtier.Scale(testtier.Size(10, 100), 10_000)) {
-		seed := uint64(testtier.FirstSeed(t)) + i
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			workers := 2 + int(seed%3)
-			s := fairCluster(t, workers-1, 4)
-			s.f.check, s.rnd = false, rand.New(rand.NewPCG(seed, 40))
-			labeled := regWorker(fmt.Sprint("w", workers), 1, 4)
-			labeled.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
-			s.must(labeled)
-			s.must(setting("queue.x.weight", pickOf(s, "1", "3")))
-			s.must(setting("queue.y.preemptible", pickOf(s, "true", "false")))
-			s.must(setting("queue.y.priority", pickOf(s, "0", "-1")))
-			users := []model.Tenant{{Queue: "default", User: "ann"}, {Queue: pickOf(s, "default", "x"), User: "ben"}, {Queue: "y", User: "cy"}}
-			small, large := make([]model.JobID, 6*workers), []model.JobID{}
-			for now := 0; now <= 10 || len(large) > 0; now++ {
-				for i, id := range small {
-					if s.finished(id) {
-						small[i] = s.submitAny(users[i%len(users)], 2, 1, 1, 2)
-					}
+	forSeeds(t, testtier.Size(50, 300), nil, func(s *cluster) {
+		const workers = 2
+		s.withWorkers(1, 4).must(inZoneB(regWorker("w2", 1, 4)))
+		s.must(setting(model.SettingPolicy, "fair", "queue.x.weight", pickOf(s, "1", "3"),
+			"queue.y.preemptible", pickOf(s, "true", "false"), "queue.y.priority", pickOf(s, "0", "-1")))
+		streams := []model.Tenant{{Queue: "default", User: "ann"}, {Queue: pickOf(s, "default", "x"), User: "ben"}, {Queue: "y", User: "cy"}}
+		patient := []model.Tenant{{Queue: pickOf(s, "default", "x"), User: "dee"}, {Queue: pickOf(s, "default", "x"), User: "eve"}}
+		sizes := []int{3, 4}
+		if s.rnd.IntN(2) == 0 {
+			s.must(fromUser("dee", submitJob(inQueue(serviceSpec(1), patient[0].Queue))))
+			s.step()
+			sizes = sizes[:1] // the service never leaves its worker
+		}
+		small, large := make([]model.JobID, 6), []model.JobID{}
+		for step := 0; step <= 2 || len(large) > 0; step++ {
+			for i, id := range small {
+				if s.finished(id) {
+					small[i] = s.submitAny(streams[i%len(streams)], workers, 1, 1, 2)
 				}
-				switch now {
-				case 5, 10:
-					large = append(large, s.submitAny(model.Tenant{Queue: pickOf(s, "default", "x"), User: fmt.Sprint("user", now)}, workers, 3, 4))
-				case 25:
-					s.failover()
-					s.f.check, s.planner = false, preempt.Planner{}
-				case 600:
-					t.Fatalf("%v have not finished", large)
-				}
-				s.second()
-				large = slices.DeleteFunc(large, s.finished)
 			}
-		})
-	}
+			switch step {
+			case 1, 2:
+				large = append(large, s.submitAny(patient[step-1], workers, sizes...))
+			case 6:
+				s.failover()
+			case 600:
+				s.t.Fatalf("%+v has not finished", s.job(large[0]))
+			}
+			s.step()
+			large = slices.DeleteFunc(large, s.finished)
+		}
+	})
 }
 
 // lent returns a worker of 8 cores on which ann runs old on one core, and ben has reserved all.
-func lent(t *testing.T, old model.JobSpec) (s *sharing, anns, bens model.JobID) {
+func lent(t *testing.T, old model.JobSpec) (s *cluster, anns, bens model.JobID) {
 	t.Helper()
 	s = fairCluster(t, 1, 8)
-	anns = s.must(regApp(old)).Job
+	anns = s.must(submitJob(old)).Job
 	s.expect(2, "ann", 1)
 	bens = s.submit("ben", 8, 0)
-	if s.expect(7, "ben", 0); s.app(bens).ReservedTick == 0 {
+	if s.expect(7, "ben", 0); s.job(bens).ReservedTick == 0 {
 		t.Fatal("ben has no reservation")
 	}
 	return s, anns, bens
@@ -116,11 +115,11 @@ func TestReservation_OneThatIsStuckDoesNotBlockOthers(t *testing.T) {
 		s, _, _ := lent(t, old)
 		s.submit("cy", 1, 0)
 		dees := s.submit("dee", 7, 0)
-		if s.expect(7, "dee", 0); delayMs > 0 && s.app(dees).ReservedTick > 0 {
+		if s.expect(7, "dee", 0); delayMs > 0 && s.job(dees).ReservedTick > 0 {
 			t.Error("two reservations wait for the same jobs")
 		}
 		s.tick += delayMs
-		if s.second(); s.app(dees).ReservedTick == 0 {
+		if s.step(); s.job(dees).ReservedTick == 0 {
 			t.Errorf("dee has no reservation while ben's waits for a %s", old.Kind)
 		}
 	}
@@ -132,29 +131,26 @@ func TestReservation_BacklogEarnsNoExtraTurns(t *testing.T) {
 	for range 20 {
 		s.submit("ann", 4, 10)
 	}
-	s.second()
+	s.step()
 	bens := s.submit("ben", 4, 10)
 	if s.expect(45, "ann", 4); !s.finished(bens) || s.victims > 0 {
-		t.Errorf("ben's job is %s after %d victims, want it finished after none", s.app(bens).State, s.victims)
+		t.Errorf("ben's job is %s after %d victims, want it finished after none", s.job(bens).State, s.victims)
 	}
 }
 
 func TestReservation_ServicesDoNotCreepAboveAShare(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 4, 4)
-	s.f.check = false
 	for range 4 {
-		s.runMs[s.must(regApp(batchSpec(4, 10_000))).Job] = 4000
-		s.second()
+		s.runMs[s.must(submitJob(batchSpec(4, 10_000))).Job] = 4000
+		s.step()
 	}
 	wide := serviceSpec(1)
 	wide.Profile.Cores = 4
 	for range 4 {
-		s.must(fromUser("ben", regApp(wide)))
+		s.must(fromUser("ben", submitJob(wide)))
 	}
-	s.must(fromUser("cy", regApp(gangOf(serviceSpec(16)))))
 	s.expect(120, "ben", 8)
-	s.expect(0, "cy", 0)
 }
 
 func TestReservation_LaterWorkOfItsUserDoesNotExposeIt(t *testing.T) {
@@ -162,13 +158,12 @@ func TestReservation_LaterWorkOfItsUserDoesNotExposeIt(t *testing.T) {
 	s, anns, _ := lent(t, batchSpec(1, 1))
 	s.must(killJob(anns))
 	s.expect(15, "ben", 8)
-	other := regWorker("w2", 1, 4)
-	other.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
+	other := inZoneB(regWorker("w2", 1, 4))
 	s.must(other)
 	s.submit("ben", 4, 0)
 	small := batchSpec(1, 1)
 	small.Require = map[string]string{"zone": "a"}
-	s.must(fromUser("cy", regApp(small)))
+	s.must(fromUser("cy", submitJob(small)))
 	s.expect(20, "ben", 12)
 }
 
@@ -176,115 +171,92 @@ func TestReservation_SharesDoNotUndoItsClaim(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
 	anns := s.submit("ann", 1, 0)
-	elsewhere := regWorker("w2", 1, 4)
-	elsewhere.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
+	elsewhere := inZoneB(regWorker("w2", 1, 4))
 	s.expect(2, "ann", 1)
 	s.must(elsewhere)
 	s.must(setting("queue.x.weight", "1"))
-	s.must(fromUser("dee", regApp(inQueue(inZone(withCores(batchSpec(1, 1), 2), "b"), "x"))))
-	s.must(fromUser("ben", regApp(inZone(withCores(batchSpec(1, 1), 2), "b")))) // older work, which is more than Cy asks for
+	s.must(fromUser("dee", submitJob(inQueue(inZone(withCores(batchSpec(1, 1), 2), "b"), "x"))))
+	s.must(fromUser("ben", submitJob(inZone(withCores(batchSpec(1, 1), 2), "b")))) // older work, which is more than Cy asks for
 	s.expect(2, "ben", 2)
 	s.submit("ben", 8, 0)
 	s.expect(7, "ben", 2)
-	s.must(fromUser("dee", regApp(inQueue(inZone(batchSpec(1, 1), "a"), "x")))) // a borrower
+	s.must(fromUser("dee", submitJob(inQueue(inZone(batchSpec(1, 1), "a"), "x")))) // a borrower
 	s.expect(2, "dee", 3)
 	s.must(killJob(anns))
 	s.expect(15, "ben", 10)
 
-	cys := s.must(fromUser("cy", regApp(inZone(batchSpec(1, 1), "a")))).Job
+	cys := s.must(fromUser("cy", submitJob(inZone(batchSpec(1, 1), "a")))).Job
 	s.expect(30, "ben", 10)
-	why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.app(cys))
-	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has preempted another queue for its reservation") {
+	why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.job(cys))
+	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has started by preempting borrowers") {
 		t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
 	}
 }
 
-// Ben's service takes all of w1 from Dee for its reservation. Then Cy, who shares Ben's queue, wants a core there.
-func TestReservation_WhichClaimsShieldAnExecutor(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name, deesQueue           string
-		workerCores, profileCores int
-		shielded                  bool
-	}{
-		{"victim in another queue", "x", 1, 1, true},
-		{"victim in the same queue", "default", 1, 1, false},
-		{"victim of a lower priority", "low", 1, 1, false},
-		{"unset cores that cannot shrink", "x", 1, 0, true},
-		{"unset cores that can shrink", "x", 2, 0, false},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			s := fairCluster(t, 1, tc.workerCores)
-			elsewhere := regWorker("w2", 1, 2)
-			elsewhere.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
-			s.must(elsewhere)
-			s.must(settingPairs("queue.x.weight", "1", "queue.low.priority", "-1"))
-			s.must(fromUser("ben", regApp(inZone(withCores(batchSpec(1, 1), 2), "b")))) // older work
-			dees := s.must(fromUser("dee", regApp(inQueue(inZone(withCores(batchSpec(1, 1), tc.workerCores), "a"), tc.deesQueue)))).Job
-			s.expect(2, "dee", tc.workerCores)
-
-			bens := s.must(fromUser("ben", regApp(inZone(withCores(serviceSpec(1), tc.profileCores), "a")))).Job
-			s.claimed(model.Claim{Claimant: bens, Reserve: true})
-			s.claimed(model.Claim{
-				Claimant: bens, Victims: []model.Victim{{Ref: model.ExecutorRef{Job: dees}}},
-				Holds: []model.Hold{{Worker: "w1", Incarnation: 1, Cores: tc.workerCores}},
-			})
-			s.must(killJob(dees))
-			s.expect(15, "ben", 2+tc.workerCores)
-
-			cys := s.must(fromUser("cy", regApp(inZone(batchSpec(1, 1), "a")))).Job
-			if !tc.shielded {
-				s.expect(30, "cy", 1)
-				return
-			}
-			s.expect(30, "cy", 0)
-			why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.app(cys))
-			if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "for its reservation") {
-				t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
-			}
-		})
-	}
+// churn submits an endless array whose indexes take a minute, and so are soon borrowers of every reservation.
+func (s *cluster) churn(user string, executors, cores int) {
+	s.runMs[s.must(fromUser(user, submitJob(withCores(batchSpec(executors, 100_000), cores)))).Job] = 60_000
 }
 
-// Each of Ann's services starts by preempting a job of her own, which borrowed a core from its reservation.
+// Ann's services start by preempting her own array.
 func TestReservation_PreemptingOwnBorrowersStillYieldsAShare(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	var first []model.JobID
-	for range 8 {
-		first = append(first, s.submit("ann", 1, 0))
+	s.churn("ann", 8, 1)
+	for range 4 {
+		s.must(submitJob(withCores(serviceSpec(1), 2)))
 	}
-	s.expect(2, "ann", 8)
-	for pair := range slices.Chunk(first, 2) {
-		s.must(fromUser("ann", regApp(withCores(serviceSpec(1), 2))))
-		s.expect(10, "ann", 8)
-		borrower := s.submit("ann", 1, 0)
-		s.must(killJob(pair[0]))
-		s.expect(15, "ann", 8)
-		s.must(killJob(pair[1]))
-		s.expect(30, "ann", 8)
-		s.must(killJob(borrower))
+	if s.seconds(400); s.victims == 0 {
+		t.Fatal("no borrower was preempted")
 	}
-	if s.victims != 4 {
-		t.Fatalf("Ann's services preempted %d borrowers, want 4", s.victims)
+	s.must(fromUser("ben", submitJob(serviceSpec(8))))
+	s.expect(40, "ben", 4)
+}
+
+// The level is far above the queue's limit, so only the bound on shields restrains Ann's reservations.
+func TestReservation_BacklogDoesNotCollectALimitedQueue(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 4, 8)
+	s.must(setting("queue.default.max_cores", "8"))
+	for range 20 {
+		s.submit("ann", 1, 0)
 	}
-	s.must(fromUser("ben", regApp(serviceSpec(8))))
-	s.expect(60, "ben", 4)
+	s.churn("ben", 8, 1)
+	s.expect(400, "ann", 4)
+}
+
+func TestReservation_ShieldedServiceDoesNotRestrainABatchJob(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	service := s.must(fromUser("ben", submitJob(withCores(serviceSpec(1), 3)))).Job
+	s.claimed(model.Claim{Claimant: service, Holds: []model.Hold{{Worker: "w1", Incarnation: 1, Cores: 3, ReservedTick: 1}}})
+	s.churn("ann", 8, 1)
+	s.seconds(2)
+	s.submit("ben", 3, 0)
+	s.expect(100, "ben", 6)
+}
+
+func TestReservation_OverdueOnePreemptsDespiteTheLevel(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	s.must(fromUser("ben", submitJob(withCores(serviceSpec(1), 4))))
+	s.churn("ann", 8, 1)
+	s.seconds(2)
+	s.must(fromUser("ben", submitJob(sized(batchSpec(1, 1), 512, 2))))
+	s.expect(150, "ben", 4)
+	s.after(1800_000).expect(20, "ben", 5)
 }
 
 // Ann and Ben run services in one queue, and Cy's short jobs in another queue keep the large worker full.
 func TestReservation_WorkStartsAgainAfterAHigherPriorityPreemptsIt(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	s.f.check = false
-	small := regWorker("w2", 1, 2)
-	small.GetRegisterWorker().GetOffer().GetLabels()[0].Value = "b"
+	small := inZoneB(regWorker("w2", 1, 2))
 	s.must(small)
 	s.must(setting("queue.x.weight", "1"))
 	s.must(setting("queue.urgent.priority", "10"))
 	submit := func(user, queue, zone string, cores int, spec model.JobSpec) model.JobID {
-		return s.must(fromUser(user, regApp(inQueue(inZone(withCores(spec, cores), zone), queue)))).Job
+		return s.must(fromUser(user, submitJob(inQueue(inZone(withCores(spec, cores), zone), queue)))).Job
 	}
 	submit("ann", "default", "b", 1, serviceSpec(1))
 	submit("ben", "default", "b", 1, serviceSpec(1))
@@ -298,7 +270,7 @@ func TestReservation_WorkStartsAgainAfterAHigherPriorityPreemptsIt(t *testing.T)
 	urgent := submit("ops", "urgent", "a", 4, batchSpec(1, 1))
 	s.runMs[urgent] = 10_000
 	for !s.finished(urgent) {
-		s.second()
+		s.step()
 	}
 	s.expect(0, "ben", 1)
 	s.expect(60, "ben", 7)
@@ -320,7 +292,7 @@ func TestReservation_ABacklogOfSmallJobsStillYieldsAShare(t *testing.T) {
 		s.must(killJob(id))
 	}
 	s.expect(10, "ann", 8)
-	s.must(fromUser("ben", regApp(serviceSpec(8))))
+	s.must(fromUser("ben", submitJob(serviceSpec(8))))
 	s.expect(60, "ben", 4)
 }
 
@@ -328,7 +300,7 @@ func TestReservation_EndsWithItsDemand(t *testing.T) {
 	t.Parallel()
 	s, _, bens := lent(t, serviceSpec(1))
 	s.must(targets(bens, 0, 0))
-	if s.expect(2, "ben", 0); s.app(bens).ReservedTick != 0 {
+	if s.expect(2, "ben", 0); s.job(bens).ReservedTick != 0 {
 		t.Error("an application without demand keeps its reservation")
 	}
 }
@@ -338,13 +310,13 @@ func TestReservation_WithholdsFromDriversForALimitedTime(t *testing.T) {
 	t.Parallel()
 	s, anns, _ := lent(t, batchSpec(1, 1))
 	s.expect(20, "ben", 0)
-	s.must(fromUser("cy", submitDriver(driverOf(false))))
+	s.must(fromUser("cy", submitJob(driverOf(false))))
 	s.expect(2, "cy", 1)
 	s.runMs[anns] = 1
-	s.second()
-	second := s.must(fromUser("cy", submitDriver(driverOf(false)))).Job
+	s.step()
+	second := s.must(fromUser("cy", submitJob(driverOf(false)))).Job
 	s.expect(10, "cy", 1)
-	if why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.driver(second)); why.Reasons[0].Code != api.WhyWithheld {
+	if why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.job(second)); why.Reasons[0].Code != api.WhyWithheld {
 		t.Errorf("the second driver waits for %+v, want WITHHELD", why.Reasons)
 	}
 	s.expect(15, "cy", 2)
@@ -355,26 +327,12 @@ func TestPreemption_SharesStopOnlyGangsThatNeverEnd(t *testing.T) {
 	for want, spec := range []model.JobSpec{batchSpec(2, 2), serviceSpec(2)} {
 		s := fairCluster(t, 1, 4)
 		for range 2 {
-			s.must(regApp(gangOf(spec)))
+			s.must(submitJob(gangOf(spec)))
 		}
 		s.expect(2, "ann", 4)
 		s.submit("ben", 1, 0)
 		s.expect(20, "ben", want)
 	}
-}
-
-func TestReservation_ExpiresIfItsOwnUserBlocksIt(t *testing.T) {
-	t.Parallel()
-	s := fairCluster(t, 1, 8)
-	blocker := s.submit("ann", 1, 0)
-	s.submit("ann", 8, 0)
-	s.expect(10, "ann", 1)
-	s.submit("ben", 4, 0)
-	s.expect(2, "ben", 4)
-	s.tick += 1800_000
-	s.expect(3, "ben", 4)
-	s.must(killJob(blocker))
-	s.expect(30, "ben", 4)
 }
 
 func TestReservation_OldArraysEarnNoExtraTurns(t *testing.T) {
@@ -383,12 +341,12 @@ func TestReservation_OldArraysEarnNoExtraTurns(t *testing.T) {
 	array := batchSpec(1, 1000)
 	array.Profile.Cores = 4
 	for _, user := range []string{"ann", "ben", "cy"} {
-		s.runMs[s.must(fromUser(user, regApp(array))).Job] = 10_000
+		s.runMs[s.must(fromUser(user, submitJob(array))).Job] = 10_000
 	}
-	s.second()
+	s.step()
 	dees := s.submit("dee", 4, 10)
 	if s.expect(120, "dee", 0); !s.finished(dees) {
-		t.Errorf("dee's job is %s, want it finished", s.app(dees).State)
+		t.Errorf("dee's job is %s, want it finished", s.job(dees).State)
 	}
 }
 
@@ -396,12 +354,12 @@ func TestReservation_AServiceDoesNotEndTheTurnsOfItsQueue(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
 	s.must(setting("queue.unused.weight", "2"))
-	s.must(regApp(serviceSpec(1)))
+	s.must(submitJob(serviceSpec(1)))
 	s.submit("ann", 1, 0)
 	s.expect(2, "ann", 2)
 	bens, cys := s.submit("ben", 7, 0), s.submit("cy", 7, 0)
-	if s.expect(10, "ben", 0); s.app(bens).ReservedTick == 0 || s.app(cys).ReservedTick > 0 {
-		t.Errorf("ben reserved at %d and cy at %d, want only ben", s.app(bens).ReservedTick, s.app(cys).ReservedTick)
+	if s.expect(10, "ben", 0); s.job(bens).ReservedTick == 0 || s.job(cys).ReservedTick > 0 {
+		t.Errorf("ben reserved at %d and cy at %d, want only ben", s.job(bens).ReservedTick, s.job(cys).ReservedTick)
 	}
 }
 
@@ -410,12 +368,12 @@ func TestPreemption_DriversYieldOnlyToLetWorkStart(t *testing.T) {
 	s := fairCluster(t, 1, 4)
 	s.must(setting("queue.urgent.priority", "10"))
 	for range 4 {
-		s.must(fromUser("ann", submitDriver(driverOf(false))))
+		s.must(fromUser("ann", submitJob(driverOf(false))))
 	}
 	s.expect(2, "ann", 4)
 	shell := serviceSpec(1)
 	shell.Queue, shell.Profile.Cores = "urgent", 0
-	s.must(fromUser("ben", regApp(shell)))
+	s.must(fromUser("ben", submitJob(shell)))
 	s.expect(40, "ann", 3)
 }
 
@@ -423,13 +381,13 @@ func TestYield_IdleDriverGoesBeforeABusyOne(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 3)
 	s.must(setting("queue.urgent.priority", "10"))
-	idle := s.must(fromUser("ann", submitDriver(driverOf(false)))).Job
-	s.must(fromUser("ben", submitDriver(driverOf(false))))
+	idle := s.must(fromUser("ann", submitJob(driverOf(false)))).Job
+	s.must(fromUser("ben", submitJob(driverOf(false))))
 	s.submit("ben", 1, 0)
 	s.expect(2, "ben", 2)
 	job := batchSpec(1, 1)
 	job.Queue, job.Profile.Cores = "urgent", 2
-	urgent := s.must(fromUser("cy", regApp(job))).Job
+	urgent := s.must(fromUser("cy", submitJob(job))).Job
 	without := func(gone []model.ExecutorRef) preempt.View { return s.v().At(s.tick).Without(gone) }
 	if id, chosen := preempt.NewYield([]preempt.Idle{{Process: idle.Ref(1), Driver: idle}}, without, preempt.Options{}).Next(); id != urgent {
 		t.Errorf("%v yield to %q, want the idle driver to yield to %s", chosen, id, urgent)
@@ -440,20 +398,19 @@ func TestYield_IdleDriverGoesBeforeABusyOne(t *testing.T) {
 func TestReservation_StreamOfClaimsDoesNotStarveIt(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 4, 16)
-	s.f.check = false // for speed
 	s.rnd = rand.New(slowExits{})
 	anns := s.submit("ann", 1, 0)
 	gang := gangOf(batchSpec(4, 4))
 	gang.Profile.Cores = 16
-	s.must(fromUser("ben", regApp(gang)))
+	s.must(fromUser("ben", submitJob(gang)))
 	s.expect(10, "ben", 0)
-	s.must(fromUser("dee", regApp(sparkSpec())))
+	s.must(fromUser("dee", submitJob(sparkSpec())))
 	for round := range 60 {
 		if round == 15 {
 			s.runMs[anns] = 1
 		}
 		s.submit(fmt.Sprint("user", round), 1, 0)
-		s.second()
+		s.step()
 	}
 	s.expect(0, "ben", 64)
 }

@@ -1,4 +1,4 @@
-package fsm
+package preempt_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
@@ -17,22 +18,20 @@ import (
 // stalled is a cluster on which none of ben's waiting work can start. He avoids a fifth of the workers, which are
 // idle, and his own service fills the others.
 type stalled struct {
-	*sharing
+	*cluster
 	idle   model.JobID
 	visits int // of workers
 }
 
 func newStalled(tb testing.TB, workers int) *stalled {
 	tb.Helper()
-	b := &stalled{sharing: &sharing{rig: newRig(tb, 0, 0, forever)}}
-	b.f.check, b.changes = false, &scheduler.Changes{}
-	b.withWorkers(workers, 1).must(setting(model.SettingPolicy, "fair"))
+	b := &stalled{cluster: fairCluster(tb, workers, 1)}
 	for i := range workers / 5 {
-		b.must(excludeWorker(fmt.Sprint("w", i+1), "ben", false))
+		b.must(excludeWorker(fmt.Sprint("w", i+1), "ben"))
 	}
-	b.must(fromUser("ben", regApp(serviceSpec(workers*4/5))))
+	b.must(fromUser("ben", submitJob(serviceSpec(workers*4/5))))
 	b.pass()
-	b.idle = b.must(submitDriver(driverOf(false))).Job
+	b.idle = b.must(submitJob(driverOf(false))).Job
 	b.pass()
 	return b
 }
@@ -44,7 +43,7 @@ func (b *stalled) enqueue(jobs int, submit func(i int) *replogv1.Command) {
 	b.pass()
 }
 
-func (b *stalled) view() *Scheduling { return b.v().At(b.tick + 5000) }
+func (b *stalled) view() *fsm.Scheduling { return b.v().At(b.tick + 5000) }
 
 func (b *stalled) visit(model.WorkerID) (blocked bool) {
 	b.visits++
@@ -82,17 +81,17 @@ var backlogReaders = []struct {
 }{{"wave", (*stalled).wave}, {"pass", (*stalled).withheldPass}, {"yield", (*stalled).yield}, {"why", (*stalled).why}}
 
 var backlogKinds = map[string]func(i int) *replogv1.Command{
-	"jobs":  func(int) *replogv1.Command { return regApp(batchSpec(1, 1)) },
-	"gangs": func(int) *replogv1.Command { return regApp(gangOf(batchSpec(2, 2))) },
+	"jobs":  func(int) *replogv1.Command { return submitJob(batchSpec(1, 1)) },
+	"gangs": func(int) *replogv1.Command { return submitJob(gangOf(batchSpec(2, 2))) },
 	"drivers": func(int) *replogv1.Command {
 		d := driverOf(false)
 		d.SparkSubmit, d.ExecutorProfile = true, model.Profile{Cores: 1, MemoryMiB: 512}
-		return submitDriver(d)
+		return submitJob(d)
 	},
 	"missing label": func(int) *replogv1.Command {
 		spec := batchSpec(1, 1)
 		spec.Require = map[string]string{"zone": "z"}
-		return regApp(spec)
+		return submitJob(spec)
 	},
 }
 
@@ -152,7 +151,7 @@ func BenchmarkBacklog(b *testing.B) {
 		return func(i int) *replogv1.Command {
 			spec := batchSpec(1, 1)
 			spec.Profile = model.Profile{Cores: cores, MemoryMiB: int64(512 + i)}
-			return regApp(spec)
+			return submitJob(spec)
 		}
 	}
 	for kind, submit := range map[string]func(int) *replogv1.Command{

@@ -1,31 +1,21 @@
-package fsm
+package preempt_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/preempt"
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
-func fairCluster(t *testing.T, workers, cores int) *sharing {
-	t.Helper()
-	s := &sharing{rig: newRig(t, 0, 0, nil), rnd: rand.New(rand.NewPCG(1, 1))}
-	s.changes, s.runMs = &scheduler.Changes{}, make(map[model.JobID]int64)
-	s.withWorkers(workers, cores).must(setting(model.SettingPolicy, "fair"))
-	return s
-}
-
 // expect runs the cluster for some seconds, and then checks the cores of a user's RUNNING processes.
-func (s *sharing) expect(seconds int, user string, want int) {
+func (s *cluster) expect(seconds int, user string, want int) {
 	s.t.Helper()
 	for range seconds {
-		s.second()
+		s.step()
 	}
 	got := 0
 	s.v().AllExecutors(func(e *model.Executor) bool {
@@ -41,14 +31,14 @@ func (s *sharing) expect(seconds int, user string, want int) {
 
 func TestPreemption_FailuresOnlyDelayAClaim(t *testing.T) {
 	t.Parallel()
-	for name, submit := range map[string]*replogv1.Command{"service": regApp(serviceSpec(1)), "driver": submitDriver(driverOf(true))} {
+	for name, submit := range map[string]*replogv1.Command{"service": submitJob(serviceSpec(1)), "driver": submitJob(driverOf(true))} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := fairCluster(t, 1, 4)
 			s.must(fromUser("ben", submit))
 			crash := func() {
 				s.v().AllExecutors(func(e *model.Executor) bool {
-					s.report1("w1", ended(e.Job, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
+					s.report("w1", ended(e.Job, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
 					return false
 				})
 			}
@@ -56,7 +46,7 @@ func TestPreemption_FailuresOnlyDelayAClaim(t *testing.T) {
 				s.expect(3, "ben", 1)
 				crash()
 			}
-			s.must(regApp(serviceSpec(4)))
+			s.must(submitJob(serviceSpec(4)))
 			s.expect(25, "ann", 4)
 			s.expect(25, "ben", 1)
 		})
@@ -66,13 +56,13 @@ func TestPreemption_FailuresOnlyDelayAClaim(t *testing.T) {
 func TestPreemption_DriversThatFillAShareGetOneExecutor(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 8)
-	s.must(regApp(serviceSpec(8)))
+	s.must(submitJob(serviceSpec(8)))
 	s.expect(2, "ann", 8)
 	for range 6 {
-		s.must(fromUser("ben", submitDriver(driverOf(false))))
+		s.must(fromUser("ben", submitJob(driverOf(false))))
 	}
 	s.expect(30, "ben", 4)
-	s.must(fromUser("ben", regApp(serviceSpec(8))))
+	s.must(fromUser("ben", submitJob(serviceSpec(8))))
 	s.expect(120, "ben", 5)
 	if s.victims != 5 {
 		t.Errorf("%d victims, want 5: ann must not take the executor back", s.victims)
@@ -83,15 +73,15 @@ func TestPreemption_ReservationsDoNotTradeADriversLastExecutor(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 5)
 	for range 2 {
-		s.must(fromUser("ben", submitDriver(driverOf(false))))
+		s.must(fromUser("ben", submitJob(driverOf(false))))
 	}
 	for range 5 { // two wait, and take turns to reserve
-		s.must(regApp(serviceSpec(1)))
+		s.must(submitJob(serviceSpec(1)))
 	}
 	s.expect(30, "ann", 3)
-	s.must(fromUser("ben", regApp(serviceSpec(1))))
+	s.must(fromUser("ben", submitJob(serviceSpec(1))))
 	for range 120 {
-		s.second()
+		s.step()
 	}
 	if s.victims != 1 {
 		t.Errorf("%d victims, want 1: ann must not take the executor back", s.victims)
@@ -103,13 +93,38 @@ func TestPreemption_CappedQueueTakesVictimsOnAnyWorker(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 4, 4)
 	s.must(setting("queue.default.max_cores", "4"))
-	s.must(regApp(serviceSpec(8)))
+	s.must(submitJob(serviceSpec(8)))
 	s.expect(2, "ann", 4) // one on each worker
 	wide := serviceSpec(2)
 	wide.Profile.Cores = 2
-	s.must(fromUser("ben", regApp(wide)))
+	s.must(fromUser("ben", submitJob(wide)))
 	s.expect(30, "ben", 2)
 	s.expect(30, "ann", 2)
+}
+
+func TestPreemption_ManyUsersDoNotOutweighAWeight(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 2, 32)
+	s.must(setting("queue.prod.weight", "9"))
+	for i := range 16 {
+		s.must(fromUser(fmt.Sprint("student", i), submitJob(withCores(serviceSpec(4), 4))))
+	}
+	s.expect(2, "student0", 4)
+	s.must(fromUser("ben", submitJob(inQueue(driverWith(1), "prod"))))
+	s.expect(30, "ben", 1)
+	s.must(fromUser("ben", submitJob(inQueue(withCores(sparkSpec(), 4), "prod"))))
+	s.expect(30, "ben", 53)
+}
+
+func TestPreemption_AGangThatNeverFitsLeavesTheLevelsAlone(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	s.must(setting("queue.urgent.priority", "1", "queue.etl.weight", "3"))
+	s.must(fromUser("cy", submitJob(inQueue(gangOf(batchSpec(9, 9)), "urgent"))))
+	s.must(submitJob(inQueue(serviceSpec(8), "etl")))
+	s.expect(2, "ann", 8)
+	s.must(fromUser("ben", submitJob(serviceSpec(8))))
+	s.expect(40, "ben", 2)
 }
 
 func gangOf(spec model.JobSpec) model.JobSpec {
@@ -125,8 +140,8 @@ func TestPreemption_NothingShieldsFromAHigherPriority(t *testing.T) {
 		submit *replogv1.Command
 		keeps  int
 	}{
-		"gang job": {regApp(gangOf(batchSpec(4, 4))), 0}, "gang service": {regApp(gangOf(serviceSpec(4))), 0},
-		"singleton": {regApp(singleton), 3}, "singleton gang": {regApp(gangOf(singleton)), 0}, "driver": {submitDriver(driver), 0},
+		"gang job": {submitJob(gangOf(batchSpec(4, 4))), 0}, "gang service": {submitJob(gangOf(serviceSpec(4))), 0},
+		"singleton": {submitJob(singleton), 3}, "singleton gang": {submitJob(gangOf(singleton)), 0}, "driver": {submitJob(driver), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,7 +151,7 @@ func TestPreemption_NothingShieldsFromAHigherPriority(t *testing.T) {
 			s.expect(2, "ann", 4)
 			urgent := driverOf(false)
 			urgent.Queue, urgent.SparkSubmit, urgent.ExecutorProfile = "urgent", true, model.Profile{Cores: 1, MemoryMiB: 512}
-			bens := s.must(fromUser("ben", submitDriver(urgent))).Job
+			bens := s.must(fromUser("ben", submitJob(urgent))).Job
 			s.expect(20, "ben", 1)
 			s.expect(10, "ann", tc.keeps)
 			s.runMs[bens] = 1
@@ -146,31 +161,17 @@ func TestPreemption_NothingShieldsFromAHigherPriority(t *testing.T) {
 	}
 }
 
-func TestPreemption_SingletonIsReplacedAfterItsExit(t *testing.T) {
-	t.Parallel()
-	spec := serviceSpec(8) // only its limit keeps it at four
-	spec.Disconnect, spec.CoresMax = model.DisconnectSingleton, 4
-	w, anns, bens := contended(t, spec)
-	w.claimed(takes(bens, 1, anns, 3))
-	w.must(regWorker("w2", 1, 4))
-	if got := w.must(place(placement(anns, "w2", 1, 1))).Placements[0]; got.Rejection != model.RejectOverTarget {
-		t.Errorf("a replacement while the victim stops: got %q, want a rejection", got.Rejection)
-	}
-	w.report1("w1", ended(anns, 3, model.ExecutorKilled, model.CauseKill, -1, 15))
-	w.placed(anns, "w2", 1)
-}
-
 func TestPreemption_UnsupervisedDriverDoesNotRunAgain(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 1)
 	s.must(setting("queue.urgent.priority", "10"))
-	anns := s.must(fromUser("ann", submitDriver(driverOf(false)))).Job
+	anns := s.must(fromUser("ann", submitJob(driverOf(false)))).Job
 	s.expect(2, "ann", 1)
 	urgent := serviceSpec(1)
 	urgent.Queue = "urgent"
-	s.must(fromUser("ben", regApp(urgent)))
+	s.must(fromUser("ben", submitJob(urgent)))
 	s.expect(20, "ben", 1)
-	if d := s.driver(anns); driverstate.Of(d) != driverstate.Error || !strings.Contains(d.Reason, "preempted for") {
+	if d := s.job(anns); driverstate.Of(d) != driverstate.Error || !strings.Contains(d.Reason, "preempted for") {
 		t.Errorf("the driver is %s: %s; want ERROR with the claimant", driverstate.Of(d), d.Reason)
 	}
 }
@@ -179,17 +180,17 @@ func TestPreemption_UsesCapacityThatIsBeingFreed(t *testing.T) {
 	t.Parallel()
 	for _, workers := range []int{1, 2, 8} {
 		s := fairCluster(t, workers, 8/workers)
-		service := s.must(regApp(serviceSpec(4))).Job
-		s.must(regApp(batchSpec(4, 4)))
+		service := s.must(submitJob(serviceSpec(4))).Job
+		s.must(submitJob(batchSpec(4, 4)))
 		s.expect(2, "ann", 8)
-		s.must(fromUser("ben", regApp(serviceSpec(4))))
+		s.must(fromUser("ben", submitJob(serviceSpec(4))))
 		s.expect(5, "ben", 0)
 		s.must(killJob(service))
 		s.expect(15, "ben", 4)
 		if s.victims > 0 {
 			t.Errorf("on %d workers, %d running executors were preempted, want none", workers, s.victims)
 		}
-		for _, e := range s.app(service).Finished {
+		for _, e := range s.job(service).Finished {
 			if e.State != model.ExecutorKilled || e.Cause != model.CauseKill {
 				t.Errorf("%s is %s with cause %s, want that of the kill", e.Ref(), e.State, e.Cause)
 			}
@@ -201,7 +202,7 @@ func TestPreemption_UsesCapacityThatIsBeingFreed(t *testing.T) {
 func TestPreemption_TakesAStoppingProcessRegardlessOfShares(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 1, 4)
-	s.must(regApp(serviceSpec(3)))
+	s.must(submitJob(serviceSpec(3)))
 	cys := s.submit("cy", 1, 0)
 	s.expect(2, "cy", 1)
 	s.submit("ben", 1, 0)
@@ -216,17 +217,15 @@ func TestPreemption_TakesAStoppingProcessRegardlessOfShares(t *testing.T) {
 // gangWave returns a function that plans the claim of an urgent gang on full workers of 16 cores.
 func gangWave(tb testing.TB, workers, members, cores int) func() []model.Claim {
 	tb.Helper()
-	s := &sharing{rig: newRig(tb, 0, 0, forever)}
-	s.f.check, s.changes = false, &scheduler.Changes{}
-	s.withWorkers(workers, 16).must(setting(model.SettingPolicy, "fair"))
+	s := fairCluster(tb, workers, 16)
 	s.must(setting("queue.urgent.priority", "10"))
 	for range 16 {
-		s.must(regApp(serviceSpec(workers)))
+		s.must(submitJob(serviceSpec(workers)))
 		s.pass()
 	}
 	gang := gangOf(batchSpec(members, members))
 	gang.Queue, gang.Profile.Cores = "urgent", cores
-	s.must(fromUser("ben", regApp(gang)))
+	s.must(fromUser("ben", submitJob(gang)))
 	s.pass()
 	return func() []model.Claim {
 		s.planner.NotBefore = 0

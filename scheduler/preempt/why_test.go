@@ -1,4 +1,4 @@
-package fsm
+package preempt_test
 
 import (
 	"cmp"
@@ -10,7 +10,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
@@ -77,7 +79,7 @@ var whyCodes = map[api.WhyCode]blocking{
 
 func TestWhy_EveryCodeIsClassified(t *testing.T) {
 	t.Parallel()
-	for _, code := range enumtest.Values[api.WhyCode](t, "../api") {
+	for _, code := range enumtest.Values[api.WhyCode](t, "../../api") {
 		if whyCodes[code] == unclassified {
 			t.Errorf("add %s to whyCodes: may the scheduler place work that has this reason?", code)
 		}
@@ -86,7 +88,7 @@ func TestWhy_EveryCodeIsClassified(t *testing.T) {
 
 // whyCheck compares `hearth why` with the scheduler on the states of one cluster.
 type whyCheck struct {
-	*world
+	*cluster
 	failure      rapid.TB
 	unresponsive model.WorkerID // a worker that the leader cannot reach, or ""
 	// reached counts the kinds of placements, and the reason codes of the work that waited beside them.
@@ -95,14 +97,14 @@ type whyCheck struct {
 
 func (c *whyCheck) workerBlocked(id model.WorkerID) bool { return id == c.unresponsive }
 
-// nextPass returns what the leader places in this state. A leader learns of withheld workers and uncontested
-// resources from its search for claims, once a second. Here that search has just run.
-func (c *whyCheck) nextPass(v *Scheduling) []model.Placement {
+// nextPass returns what the leader places in this state. A leader learns of withheld workers and fair
+// levels from its search for claims, once a second. Here that search has just run.
+func (c *whyCheck) nextPass(v *fsm.Scheduling) []model.Placement {
 	var leader preempt.Planner
 	if v.Settings().Preempts() {
 		search := preempt.NewSearch(v, preempt.Options{WorkerBlocked: c.workerBlocked})
 		search.Review(preempt.Reserved(v))
-		leader.Closed, leader.Uncontested = search.Closed(), scheduler.FindUncontested(v)
+		leader.Closed, leader.Levels = search.Closed(), scheduler.Divide(v).Levels
 	}
 	opt := scheduler.Options{WorkerBlocked: c.workerBlocked}
 	return leader.Pass(scheduler.NewIndex(), v, scheduler.Changes{All: true}, opt)
@@ -126,13 +128,13 @@ func (c *whyCheck) check() []model.Placement {
 			c.reached[string(r.Code)]++
 		}
 	}
-	drivers, executors := splitPlan(pass)
-	for _, p := range drivers {
-		c.reached["driver"]++
-		c.checkDriver(x.Job(c.driver(p.Job)), p)
-	}
-	for _, p := range executors {
-		a := c.app(p.Job)
+	for _, p := range pass {
+		if model.IsDriver(p.Job) {
+			c.reached["driver"]++
+			c.checkDriver(x.Job(c.job(p.Job)), p)
+			continue
+		}
+		a := c.job(p.Job)
 		c.countExecutor(a, p)
 		c.checkExecutor(x.Job(a), a, p)
 	}
@@ -187,8 +189,8 @@ func fillsHold(a *model.Job, p model.Placement) bool {
 
 // commit applies the placements of a pass.
 func (c *whyCheck) commit(pass []model.Placement) {
-	if cmds := placePlan(pass); len(cmds) > 0 {
-		c.do(cmds...)
+	if len(pass) > 0 {
+		c.do(place(pass...))
 	}
 }
 
@@ -269,7 +271,7 @@ func (g *whyGen) labels() map[string]string {
 
 // submit sends a command as a random user.
 func (g *whyGen) submit(c *replogv1.Command) {
-	if res := g.do(fromUser(oneOf(g, "user", "ann", "ben", "cy"), c))[0]; res.Err() == nil {
+	if res := g.do(fromUser(oneOf(g, "user", "ann", "ben", "cy"), c)); res.Err() == nil {
 		g.work = append(g.work, cmp.Or(res.Job, res.Job))
 	}
 }
@@ -297,7 +299,7 @@ func (g *whyGen) submitApp() {
 		spec.MinExecutors = min(n, oneOf(g, "min_executors", 2, 3))
 	}
 	spec.Replace = g.oneIn(10, "replace")
-	g.submit(regApp(spec))
+	g.submit(submitJob(spec))
 }
 
 func (g *whyGen) submitDriver() {
@@ -309,7 +311,7 @@ func (g *whyGen) submitDriver() {
 		spec.ExecutorProfile.Cores *= 2 // large executors make headroom scarce
 	}
 	spec.Replace = g.oneIn(10, "replace")
-	g.submit(submitDriver(spec))
+	g.submit(submitJob(spec))
 }
 
 func (g *whyGen) changeApp() {
@@ -339,16 +341,18 @@ func (g *whyGen) changeWorker() {
 	w := g.worker(model.WorkerID(id))
 	switch oneOf(g, "change", "exclude", "restore", "unresponsive", "drain", "restart") {
 	case "exclude":
-		g.do(excludeWorker(id, oneOf(g, "user", "ann", "ben", ""), false))
+		g.do(excludeWorker(id, oneOf(g, "user", "ann", "ben", "")))
 	case "restore":
 		g.unresponsive = ""
-		g.do(undrain(g.workers...))
+		for w := range g.v().Workers {
+			g.do(command.UndrainWorkers([]model.WorkerID{w.ID}))
+		}
 	case "unresponsive":
 		g.unresponsive = w.ID
 	case "drain":
-		g.do(drain(model.Drain{Reason: "maintenance"}, id))
+		g.do(command.DrainWorkers([]model.WorkerID{w.ID}, model.DrainTerms{Reason: "maintenance"}))
 	case "restart":
-		g.do(mark(id, w.Incarnation, w.ReportSeq, model.WorkerDead))
+		g.do(markDead(w))
 		g.check()
 		g.register(id, w.Incarnation+1)
 	}
@@ -369,7 +373,7 @@ func (g *whyGen) endProcess() {
 	if rapid.Bool().Draw(g.rt, "fails") {
 		exit = ended(e.Job, int(e.ID), model.ExecutorFailed, model.CauseApp, 1, 0)
 	}
-	g.report1(string(e.Worker), exit)
+	g.report(string(e.Worker), exit)
 }
 
 // passTime advances the clock. Placed processes start, and those that are being stopped usually exit.
@@ -388,7 +392,7 @@ func (g *whyGen) passTime() {
 			return true
 		})
 		if len(reports) > 0 {
-			g.report1(id, reports...)
+			g.report(id, reports...)
 		}
 	}
 	for _, id := range g.v().Due(g.tick) {
@@ -414,11 +418,7 @@ func (g *whyGen) schedule() {
 func (g *whyGen) makeRoom() {
 	const most = 6
 	for ; len(g.work) > most; g.work = g.work[1:] {
-		if id := g.work[0]; model.IsDriver(id) {
-			g.do(killJob(id))
-		} else {
-			g.do(killJob(id))
-		}
+		g.do(killJob(g.work[0]))
 	}
 }
 
@@ -449,8 +449,7 @@ func TestWhy_NeverBlocksWorkThatIsPlaced(t *testing.T) {
 	t.Parallel()
 	reached := make(map[string]int)
 	simulate := func(rt *rapid.T, failure rapid.TB) {
-		g := &whyGen{whyCheck: &whyCheck{world: newWorld(t), failure: failure, reached: reached}, rt: rt}
-		g.f.check = false // other tests check the invariants, which is slow
+		g := &whyGen{whyCheck: &whyCheck{cluster: newCluster(t), failure: failure, reached: reached}, rt: rt}
 		g.run()
 	}
 	rapid.Check(t, func(rt *rapid.T) { simulate(rt, rt) })
@@ -488,9 +487,9 @@ func TestWhy_NeverBlocksWorkThatIsPlaced(t *testing.T) {
 }
 
 // checkWhy runs the comparison on one state, and returns the pass.
-func checkWhy(t *testing.T, w *world) []model.Placement {
+func checkWhy(t *testing.T, w *cluster) []model.Placement {
 	t.Helper()
-	return (&whyCheck{world: w, failure: t, reached: make(map[string]int)}).check()
+	return (&whyCheck{cluster: w, failure: t, reached: make(map[string]int)}).check()
 }
 
 // Ben's gang of 2 starts on the 2 cores that are held for it, although he wants 4 and nothing else is free.
@@ -499,31 +498,34 @@ func TestWhy_GangOnHoldsLacksNoCapacity(t *testing.T) {
 	w, anns, _ := contended(t, serviceSpec(4))
 	spec := serviceSpec(4)
 	spec.MinExecutors = 2
-	gang := w.must(fromUser("ben", regApp(spec))).Job
-	w.claimed(takes(gang, 2, anns, 2, 3))
+	gang := w.must(fromUser("ben", submitJob(spec))).Job
+	w.claimed(takes(gang, anns, 2, 3))
 	for _, victim := range []int{2, 3} {
-		w.report1("w1", ended(anns, victim, model.ExecutorKilled, model.CauseKill, -1, 15))
+		w.report("w1", ended(anns, victim, model.ExecutorKilled, model.CauseKill, -1, 15))
 	}
-	_, executors := splitPlan(checkWhy(t, w))
-	wants(t, "executors placed", len(executors), 2)
+	if plan := checkWhy(t, w); len(plan) != 2 {
+		t.Errorf("got %+v, want two placements", plan)
+	}
 }
 
 // On 8 cores, a running driver of 1 core keeps room for an executor of 6. That bars a Spark driver of 2 cores,
 // but only until the plain driver ahead of it has taken the room in the same pass.
 func TestWhy_DriverAheadTakesTheHeadroom(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t).withWorkers(1, 8)
+	w := newCluster(t).withWorkers(1, 8)
 	submit := func(cores, executorCores int) model.JobID {
 		spec := driverOf(false)
 		spec.Profile.Cores = cores
 		if executorCores > 0 {
 			spec.SparkSubmit, spec.ExecutorProfile = true, model.Profile{Cores: executorCores, MemoryMiB: 512}
 		}
-		return w.must(submitDriver(spec)).Job
+		return w.must(submitJob(spec)).Job
 	}
-	w.launch(submit(1, 6), "w1")
+	submit(1, 6)
+	w.seconds(2)
 	submit(2, 0)
 	submit(2, 1)
-	drivers, _ := splitPlan(checkWhy(t, w))
-	wants(t, "drivers placed", len(drivers), 2)
+	if plan := checkWhy(t, w); len(plan) != 2 {
+		t.Errorf("got %+v, want two placements", plan)
+	}
 }

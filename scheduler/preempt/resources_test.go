@@ -1,6 +1,7 @@
-package fsm
+package preempt_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -20,22 +21,22 @@ func sized(spec model.JobSpec, memoryMiB int64, gpus int) model.JobSpec {
 }
 
 // occupied returns workers of four cores, which all belong to ann's service.
-func occupied(t *testing.T, workers int) *sharing {
+func occupied(t *testing.T, workers int) *cluster {
 	t.Helper()
 	s := fairCluster(t, workers, 4)
-	s.must(regApp(serviceSpec(4 * workers)))
+	s.must(submitJob(serviceSpec(4 * workers)))
 	s.expect(2, "ann", 4*workers)
 	return s
 }
 
 // whyPreempts reports whether `hearth why` announces a preemption for an application or driver.
-func (s *sharing) whyPreempts(id model.JobID) bool {
+func (s *cluster) whyPreempts(id model.JobID) bool {
 	j, _ := s.v().Job(id)
 	why := explain.New(s.v().At(s.tick), explain.Options{}).Job(j)
 	return slices.ContainsFunc(why.Reasons, func(r api.WhyReason) bool { return r.Code == api.WhyPreempting })
 }
 
-func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
+func TestPreemption_IdleResourcesDoNotCount(t *testing.T) {
 	t.Parallel()
 	gpuDriver := driverOf(false)
 	gpuDriver.Profile.Resources = map[string]int{"gpu": 2}
@@ -50,45 +51,42 @@ func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
 		claim   *replogv1.Command // of ben
 		want    int               // cores that he gains
 	}{
-		"job":                   {1, nil, regApp(bothGPUs), 1},
-		"driver":                {1, nil, submitDriver(gpuDriver), 1},
-		"gang":                  {2, nil, regApp(gangOf(sized(batchSpec(2, 2), 512, 2))), 2},
-		"Spark":                 {2, nil, regApp(sized(sparkSpec(), 512, 1)), 4},
-		"array":                 {2, nil, regApp(sized(batchSpec(9, 9), 512, 2)), 2},
-		"memory":                {1, nil, regApp(muchMemory), 1},
-		"array with memory":     {2, nil, regApp(sized(batchSpec(9, 9), 14<<10, 0)), 2},
-		"second job":            {1, []work{{"ben", "", small}}, regApp(bothGPUs), 1},
-		"second job for memory": {1, []work{{"ben", "", small}}, regApp(muchMemory), 1},
-		"second driver":         {1, []work{{"ben", "", small}}, submitDriver(gpuDriver), 1},
-		"queue":                 {1, []work{{"cy", "x", small}}, regApp(inQueue(bothGPUs, "x")), 1},
+		"job":                    {1, nil, submitJob(bothGPUs), 1},
+		"driver":                 {1, nil, submitJob(gpuDriver), 1},
+		"gang":                   {2, nil, submitJob(gangOf(sized(batchSpec(2, 2), 512, 2))), 2},
+		"Spark":                  {2, nil, submitJob(sized(sparkSpec(), 512, 1)), 4},
+		"array":                  {2, nil, submitJob(sized(batchSpec(9, 9), 512, 2)), 2},
+		"memory":                 {1, nil, submitJob(muchMemory), 1},
+		"array with memory":      {2, nil, submitJob(sized(batchSpec(9, 9), 14<<10, 0)), 2},
+		"second job":             {1, []work{{"ben", "", small}}, submitJob(bothGPUs), 1},
+		"second job for memory":  {1, []work{{"ben", "", small}}, submitJob(sized(batchSpec(1, 1), 13<<10, 0)), 1},
+		"memory above its level": {1, []work{{"ben", "", small}}, submitJob(muchMemory), 0},
+		"second driver":          {1, []work{{"ben", "", small}}, submitJob(gpuDriver), 1},
+		"queue":                  {1, []work{{"cy", "x", small}}, submitJob(inQueue(bothGPUs, "x")), 1},
 		"rival in its queue": {
-			2, []work{{"cy", "x", bothGPUs}}, regApp(inQueue(bothGPUs, "x")), 1,
+			2, []work{{"cy", "x", bothGPUs}}, submitJob(inQueue(bothGPUs, "x")), 1,
 		},
 		"rival that fits nowhere": {
-			1, []work{{"ben", "", small}, {"cy", "", sized(serviceSpec(1), 512, 3)}}, regApp(bothGPUs), 1,
+			1, []work{{"ben", "", small}, {"cy", "", sized(serviceSpec(1), 512, 3)}}, submitJob(bothGPUs), 1,
 		},
 		"first job, and a rival that waits": {
-			1, []work{{"cy", "", inZone(bothGPUs, "z")}}, regApp(bothGPUs), 1,
+			1, []work{{"cy", "", inZone(bothGPUs, "z")}}, submitJob(bothGPUs), 1,
 		},
-		"second job, and a rival that waits": {
-			1, []work{{"ben", "", small}, {"cy", "", inZone(bothGPUs, "z")}}, regApp(bothGPUs), 0,
+		"second job, and a rival without a worker": {
+			1, []work{{"ben", "", small}, {"cy", "", inZone(bothGPUs, "z")}}, submitJob(bothGPUs), 1,
 		},
-		"memory that the service needs": {1, nil, regApp(sized(serviceSpec(1), 15<<10, 0)), 0},
+		"memory that the service needs": {1, nil, submitJob(sized(serviceSpec(1), 15<<10, 0)), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := occupied(t, tc.workers)
 			s.must(setting("queue.x.weight", "1"))
 			for _, w := range tc.earlier {
-				s.must(fromUser(w.user, regApp(inQueue(w.spec, w.queue))))
+				s.must(fromUser(w.user, submitJob(inQueue(w.spec, w.queue))))
 			}
 			s.seconds(30)
 			victims, held := s.victims, s.v().At(s.tick).Allocated(model.UserScope("ben")).Cores
-			submitted := s.must(fromUser("ben", tc.claim))
-			id := submitted.Job
-			if id == "" {
-				id = submitted.Job
-			}
+			id := s.must(fromUser("ben", tc.claim)).Job
 			if got := s.whyPreempts(id); got != (tc.want > 0) {
 				t.Errorf("why announces a preemption: %t", got)
 			}
@@ -110,9 +108,9 @@ func inZone(spec model.JobSpec, zone string) model.JobSpec {
 	return spec
 }
 
-func (s *sharing) seconds(n int) {
+func (s *cluster) seconds(n int) {
 	for range n {
-		s.second()
+		s.step()
 	}
 }
 
@@ -121,7 +119,7 @@ func TestPreemption_TwoUsersTakeTurnsOnIdleGPUs(t *testing.T) {
 	s := occupied(t, 1)
 	var jobs []model.JobID
 	for _, user := range []string{"ben", "cy"} {
-		id := s.must(fromUser(user, regApp(sized(batchSpec(1, 1), 512, 2)))).Job
+		id := s.must(fromUser(user, submitJob(sized(batchSpec(1, 1), 512, 2)))).Job
 		jobs, s.runMs[id] = append(jobs, id), 20_000
 	}
 	s.seconds(90)
@@ -136,11 +134,10 @@ func TestPreemption_TwoUsersTakeTurnsOnIdleGPUs(t *testing.T) {
 func TestPreemption_PlacementIgnoresWhatAClaimIgnores(t *testing.T) {
 	t.Parallel()
 	s := occupied(t, 3)
-	s.f.check = false // for speed
-	array := s.must(fromUser("ben", regApp(sized(batchSpec(6, 60), 512, 1)))).Job
+	array := s.must(fromUser("ben", submitJob(sized(batchSpec(6, 60), 512, 1)))).Job
 	s.runMs[array] = 20_000
 	s.seconds(150)
-	if done := s.app(array).Completed; done < 30 || s.victims != 6 {
+	if done := s.job(array).Completed; done < 30 || s.victims != 6 {
 		t.Errorf("%d indexes have finished with %d victims, want at least 30 with 6", done, s.victims)
 	}
 }
@@ -151,11 +148,28 @@ func TestPreemption_MemoryThatRunsOutStillCounts(t *testing.T) {
 	for limit, memoryMiB := range map[string]int64{"0": 10 << 10, "6g": 2 << 10} {
 		s := fairCluster(t, 3, 16)
 		s.must(setting("queue.default.max_memory", limit))
-		s.must(regApp(sized(serviceSpec(3), memoryMiB, 0)))
+		s.must(submitJob(sized(serviceSpec(3), memoryMiB, 0)))
 		s.expect(2, "ann", 3)
 		wide := serviceSpec(1)
 		wide.Profile = model.Profile{Cores: 3, MemoryMiB: memoryMiB}
-		s.must(fromUser("ben", regApp(wide)))
+		s.must(fromUser("ben", submitJob(wide)))
 		s.expect(30, "ben", 3)
 	}
+}
+
+// Ann may lose two cores. If her newest executors were tried first, they would use that up and free no GPU.
+func TestPreemption_TakesVictimsWithTheWantedGPUsFirst(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 4)
+	s.must(fromUser("ann", submitJob(sized(serviceSpec(2), 512, 1))))
+	s.expect(2, "ann", 2)
+	s.must(fromUser("ann", submitJob(serviceSpec(2))))
+	s.expect(2, "ann", 4)
+	for i := range 3 { // too small for ben, but with their GPUs his share is that of his cores
+		s.must(regWorker(fmt.Sprint("w", i+2), 1, 1))
+	}
+	job := sized(batchSpec(1, 1), 512, 2)
+	job.Profile.Cores = 2
+	s.must(fromUser("ben", submitJob(job)))
+	s.expect(120, "ben", 2)
 }

@@ -1,0 +1,97 @@
+package preempt_test
+
+import (
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
+)
+
+// proof checks the steps of a cluster against the measure in DESIGN.md. It does not use package fairshare. A nil proof
+// checks nothing.
+type proof struct {
+	division scheduler.Division
+	measure  []float64
+	// disturbed is set when the test has changed the demand or a worker, after which the measure starts anew.
+	disturbed bool
+}
+
+// afterExits checks that the exits of victims and the passing of time have not raised the measure.
+func (p *proof) afterExits(s *cluster) {
+	if p == nil {
+		return
+	}
+	division := scheduler.Divide(s.v().At(s.tick))
+	measure := measureOf(s, division)
+	if !p.disturbed && reflect.DeepEqual(division, p.division) && slices.Compare(measure, p.measure) > 0 {
+		s.t.Fatalf("exits have raised the measure from %v to %v", p.measure, measure)
+	}
+	*p = proof{division: division, measure: measure}
+}
+
+// afterDecision checks a claim or a plan. Only a reservation, or the placement on a hold, may leave the measure alone.
+func (p *proof) afterDecision(s *cluster, mustFall bool, decision any) {
+	if p == nil {
+		return
+	}
+	if !s.quick && !reflect.DeepEqual(scheduler.Divide(s.v().At(s.tick)), p.division) {
+		s.t.Fatalf("%+v has changed the division", decision)
+	}
+	measure := measureOf(s, p.division)
+	if change := slices.Compare(measure, p.measure); change > 0 || mustFall && change == 0 {
+		s.t.Fatalf("%+v has changed the measure from %v to %v", decision, p.measure, measure)
+	}
+	p.measure = measure
+}
+
+// measureOf returns the measure as a list that is compared lexicographically. It negates the ranks, so that it falls.
+func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
+	v, settings := s.v().At(s.tick), s.v().Settings()
+	allocated, hasExecutor, shields := map[model.Tenant]model.Amount{}, map[model.Tenant]float64{}, map[int][]float64{}
+	add := func(j *model.Job, amount model.Amount, shielded bool, reservedTick int64) {
+		tenant := j.Tenant()
+		allocated[tenant] = allocated[tenant].Plus(1, amount)
+		if !j.IsDriver() {
+			hasExecutor[tenant] = 1
+		}
+		if priority := settings.Queue(tenant.Queue).Priority; shielded {
+			shields[priority] = append(shields[priority], float64(reservedTick))
+		}
+	}
+	for e := range v.HoldingExecutors {
+		if e.State.Live() {
+			add(s.job(e.Job), e.Amount(), e.Shielded, e.ReservedTick)
+		}
+	}
+	for _, id := range v.Holders() {
+		j := s.job(id)
+		for _, h := range j.Holds {
+			add(j, j.Profiles[h.Profile].Amount(h.Cores), h.ReservedTick > 0, h.ReservedTick)
+		}
+	}
+	ranks := map[int][][5]float64{}
+	for queue, level := range division.Levels {
+		priority := settings.Queue(queue).Priority
+		for _, user := range randomUsers {
+			tenant := model.Tenant{Queue: queue, User: user}
+			ratio := scheduler.Ratio(allocated[tenant], level.User)
+			rank := [5]float64{-hasExecutor[tenant], -ratio.Dominant, -ratio.Cores}
+			if division.Crowded[tenant] && hasExecutor[tenant] == 0 { // just below the level
+				rank = [5]float64{-1, -1, -math.Nextafter(1, 0), -ratio.Dominant, -ratio.Cores}
+			}
+			ranks[priority] = append(ranks[priority], rank)
+		}
+	}
+	for _, priority := range slices.Backward(slices.Sorted(maps.Keys(ranks))) {
+		slices.Sort(shields[priority])
+		measure = append(append(measure, shields[priority]...), math.Inf(1))
+		slices.SortFunc(ranks[priority], func(a, b [5]float64) int { return slices.Compare(b[:], a[:]) })
+		for _, rank := range ranks[priority] {
+			measure = append(measure, rank[:]...)
+		}
+	}
+	return measure
+}
