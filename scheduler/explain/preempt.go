@@ -165,7 +165,8 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 	if protection := x.protection(d, a); protection != fairshare.Unprotected {
 		return fmt.Sprintf("%s is spared because it %s", a.ID, protection)
 	}
-	return fmt.Sprintf("%s cannot give up enough without falling behind %s", x.standing(a.Tenant(), t), x.standing(t, t))
+	return fmt.Sprintf("%s cannot give up enough without falling behind %s",
+		x.standing(a.Tenant(), t), x.standing(t, t))
 }
 
 // standing names a tenant with its allocation and entitlement, in the resource that decides its ratio.
