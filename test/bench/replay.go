@@ -21,7 +21,7 @@ const (
 	replayWorkers, replayWorkerCores = 8, 16
 	replayCores                      = replayWorkers * replayWorkerCores
 
-	maxMeanWaitRatio, maxLongestWaitRatio, maxLostPercent = 1.2, 1.5, 5
+	maxMeanWaitRatio, maxLongestWaitRatio, maxLostPercent = 1.25, 2, 5
 )
 
 // ReplayConfig configures Replay.
