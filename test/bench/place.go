@@ -21,6 +21,9 @@ const (
 	payloadBytes = 256
 	// inFlight is the number of concurrent submissions, and of concurrent etcd puts.
 	inFlight = 1024
+	// submitters is the number of users who submit. The masters pace each user, so that one user would measure
+	// that limit and not the cluster.
+	submitters = 64
 	// gangApps and gangSize define the workload of few, large applications.
 	gangApps, gangSize = 64, 64
 	simulatedWorkers   = 2
@@ -72,7 +75,7 @@ type place struct {
 	dir     string
 	report  *Report
 	cluster *cluster
-	client  *client.Client
+	clients []*client.Client // one for each user
 	fleet   *fleet
 	etcd    *etcd // nil if unavailable
 	apps    int   // registered so far
@@ -83,8 +86,12 @@ func (p *place) start(ctx context.Context) (err error) {
 	if p.cluster, err = startMasters(ctx, p.cfg.Rig, p.dir); err != nil {
 		return err
 	}
-	if p.client, err = client.New(client.Config{Masters: p.cluster.grpc, Principal: "bench"}); err != nil {
-		return err
+	for user := range submitters {
+		c, err := client.New(client.Config{Masters: p.cluster.grpc, Principal: userName(user)})
+		if err != nil {
+			return err
+		}
+		p.clients = append(p.clients, c)
 	}
 	p.fleet = &fleet{masters: p.cluster.grpc, started: model.ExecutorLaunching, offer: model.Offer{
 		Hostname: "simulated", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: model.MaxCores, MemoryMiB: model.MaxMemoryMiB,
@@ -102,8 +109,8 @@ func (p *place) start(ctx context.Context) (err error) {
 
 func (p *place) stop() {
 	p.fleet.close()
-	if p.client != nil {
-		_ = p.client.Close()
+	for _, c := range p.clients {
+		_ = c.Close()
 	}
 	p.etcd.stop()
 	p.cluster.stop()
@@ -187,7 +194,7 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 		}
 		done := p.fleet.launches.expect(s.apps * s.each)
 		begin := time.Now()
-		if _, err := registerAll(ctx, p.client, specs); err != nil {
+		if _, err := registerAll(ctx, specs, p.clients...); err != nil {
 			return 0, err
 		}
 		if err := p.placed(ctx, done); err != nil {
@@ -202,14 +209,15 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 	return float64(n) / spent.Seconds(), nil
 }
 
-// registerAll registers applications concurrently and returns their IDs in the order of specs.
-func registerAll(ctx context.Context, c *client.Client, specs []model.JobSpec) ([]model.JobID, error) {
+// registerAll registers applications concurrently, through the clients in rotation, and returns their IDs in the
+// order of specs.
+func registerAll(ctx context.Context, specs []model.JobSpec, clients ...*client.Client) ([]model.JobID, error) {
 	apps := make([]model.JobID, len(specs))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(inFlight)
 	for i, spec := range specs {
 		g.Go(func() error {
-			resp, err := c.SubmitJob(ctx, spec)
+			resp, err := clients[i%len(clients)].SubmitJob(ctx, spec)
 			apps[i] = resp.Job
 			return err
 		})

@@ -146,7 +146,7 @@ func (s *scaleRun) fill(ctx context.Context) error {
 		specs = append(specs, sleepers(min(left, executorsPerApp)))
 	}
 	for batch := range slices.Chunk(specs, appsPerBatch) {
-		apps, err := registerAll(ctx, s.client, batch)
+		apps, err := registerAll(ctx, batch, s.client)
 		if err != nil {
 			return err
 		}
