@@ -53,9 +53,6 @@ func demandByQueue(v View) map[string][]*party {
 			byTenant[key.tenant] = &party{name: key.tenant.User, weight: 1}
 		}
 		user, minCores := byTenant[key.tenant], max(req.profile.Cores, 1)
-		if req.hasExecutors {
-			user.executors = append(user.executors, req.profile.Amount(minCores))
-		}
 		fit := &space{processes: 1, cores: minCores}
 		if checks < maxFitChecks {
 			fit = cmp.Or(spaces[key.size], &space{})
@@ -64,6 +61,9 @@ func demandByQueue(v View) map[string][]*party {
 		}
 		if fit.processes < min(key.gang, req.processes) {
 			continue
+		}
+		if req.hasExecutors && fit.processes > 0 {
+			user.executors = append(user.executors, req.profile.Amount(minCores))
 		}
 		wanted := model.Amount{Cores: min(req.cores, fit.cores)}
 		wanted = wanted.Plus(min(req.processes, fit.processes), req.profile.Amount(0))

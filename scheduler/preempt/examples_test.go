@@ -298,6 +298,17 @@ func turnExamples() map[string]example {
 			atMinute(29, "ann:1 bob:reserved cy:waits"),
 			atMinute(30, "ann:1 bob:reserved cy:reserved"),
 		}},
+		"rule 12/another kind of job": {1, 8, "", []moment{
+			atMinute(0, "ann:1 bob1:reserved", submits("ann", serviceSpec(1)), submits("bob1", withCores(serviceSpec(1), 8))),
+			atMinute(1, "ann:1 bob1:reserved bob2:reserved bob3:waits", submits("bob2", all), submits("bob3", all)),
+		}},
+		"rule 12/a driver behind its user's later service": {1, 8, "", []moment{
+			atMinute(0, "bob:3 cy:3", submits("bob", batchWith(3)), submits("cy", batchWith(3))),
+			atMinute(1, "bob:3 cy:3 ann1:reserved", submits("ann1", driverWith(4))),
+			atMinute(2, "bob:3 cy:3 ann1:reserved ann2:2", submits("ann2", serviceSpec(5))),
+			atMinute(3, "cy:3 ann1:reserved ann2:5", succeeds("bob")),
+			atMinute(4, "cy:3 ann1:reserved ann2:5 dee:reserved", submits("dee", all)),
+		}},
 		"rules 11 and 12/behind a service": {1, 8, "", []moment{
 			atMinute(0, "ann:1 bob:reserved", submits("ann", serviceSpec(1)), submits("bob", all)),
 			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
@@ -308,6 +319,8 @@ func turnExamples() map[string]example {
 // In the first three, the victim must fall below its entitlement, because processes and workers cannot be divided.
 func levelExamples() map[string]example {
 	large := func(count, cores int) model.JobSpec { return withCores(serviceSpec(count), cores) }
+	neverFits := serviceSpec(1)
+	neverFits.Require = map[string]string{"rack": "none"}
 	return map[string]example{
 		"rule 7/a driver takes a large executor": {1, 16, "", []moment{
 			atMinute(0, "ann:16", submits("ann", large(4, 4))),
@@ -341,6 +354,11 @@ func levelExamples() map[string]example {
 		"rule 9/last executors that fill the memory": {1, 16, "queue.x.weight=1", []moment{
 			atMinute(0, "ann:1 bob:1", submits("ann", sized(serviceSpec(1), 8<<10, 0)), submits("bob", sized(serviceSpec(1), 8<<10, 0))),
 			atMinute(1, "ann:1 bob:reserved cy:2", submits("cy", inQueue(sized(serviceSpec(2), 4<<10, 0), "x"))),
+		}},
+		"rule 9/a job that never fits protects nothing": {1, 16, "queue.x.weight=1", []moment{
+			atMinute(0, "ann1:8 bob1:8 ann2:waits bob2:waits", submits("ann1", large(1, 8)), submits("bob1", large(1, 8)),
+				submits("ann2", neverFits), submits("bob2", neverFits)),
+			atMinute(1, "ann1:8 bob1:reserved ann2:waits bob2:waits cy:8", submits("cy", inQueue(large(2, 4), "x"))),
 		}},
 		"rule 9/a large job beside a small one": {1, 8, "", []moment{
 			atMinute(0, "ann1:1", submits("ann1", serviceSpec(1))),

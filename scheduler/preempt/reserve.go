@@ -128,7 +128,8 @@ func (s *Search) isStalled(req *request) bool {
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
 	mayStayForEver := func(p *jobProcess) bool {
-		return p.job.Spec.Kind != model.KindBatch && !s.canPreempt(req, priority, p)
+		preemptible := s.canPreempt(req, priority, p) && s.trial.Eligible(&req.Demand, p.Executor)
+		return p.job.Spec.Kind != model.KindBatch && !preemptible
 	}
 	return s.workersThatWouldFit(req, mayStayForEver) == nil
 }

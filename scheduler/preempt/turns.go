@@ -74,7 +74,7 @@ func (p *Planner) grantReservations(
 }
 
 // applicants returns the requests that should get a reservation when it is their turn: for each tenant whose
-// reservations are all stalled, the first waiting work of another shape that cannot run.
+// reservations are all stalled, the first waiting work of another shape or kind that cannot run.
 //
 // If Ann's job for the whole cluster waits for her driver to end, her next job of that size would wait just as long.
 // But the driver's application has another shape, and so gets a reservation too.
@@ -92,8 +92,11 @@ func (s *Search) applicants(
 				continue
 			}
 			req, ok := s.reservableRequest(w.id)
-			sameShape := func(r *Reservation) bool { return r.shape == req.shape() }
-			if ok && req.CannotRun && !slices.ContainsFunc(own, sameShape) {
+			// The kind counts, because shielded work restrains only reservations of its own kind.
+			waitsAlike := func(r *Reservation) bool {
+				return r.shape == req.shape() && s.trial.Job(r.Claimant).Spec.Kind == s.trial.Job(w.id).Spec.Kind
+			}
+			if ok && req.CannotRun && !slices.ContainsFunc(own, waitsAlike) {
 				applicants = append(applicants, req)
 				break
 			}
