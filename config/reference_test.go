@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const referencePath = "../docs/configuration.md"
+const referencePath = "../docs/reference/configuration.md"
 
 // The reference page is generated from the key table. Set UPDATE=1 to regenerate it.
 func TestReference_IsCurrent(t *testing.T) {

@@ -19,7 +19,7 @@ package: $(TOOLS)/nfpm ## build tarballs, deb, rpm, OCI images and wheels in dis
 	@$(GO) build -o $(CACHE)/package/dist ./deploy/dist
 	@version="$$($(GO) version -m $(CACHE)/package/hearth-$(firstword $(PACKAGES_FOR)) | awk '$$1 == "mod" { print $$3 }')"; \
 	version="$${version#v}"; \
-	$(CACHE)/package/dist manual -version "$$version" -configuration docs/configuration.md $(CACHE)/package; \
+	$(CACHE)/package/dist manual -version "$$version" -configuration docs/reference/configuration.md $(CACHE)/package; \
 	for arch in $(PACKAGES_FOR); do \
 		deploy/package/tarball.sh $(CACHE)/package/hearth-$$arch $(CACHE)/package "$(PACKAGE_DIR)/hearth_$${version}_linux_$$arch.tar.gz"; \
 		for kind in deb rpm; do \
@@ -65,7 +65,7 @@ vuln: ## check for known vulnerabilities; needs network access
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
 
 # --- release -----------------------------------------------------------------
-# See docs/checklists/release.md.
+# See docs/internals/checklists/release.md.
 
 TAG ?=
 RELEASES := cmd/testdata/releases

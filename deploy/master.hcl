@@ -1,4 +1,4 @@
-# /etc/hearth/master.hcl: one of three masters. See docs/configuration.md.
+# /etc/hearth/master.hcl: one of three masters. See docs/reference/configuration.md.
 
 network {
   bind = "10.0.0.1"

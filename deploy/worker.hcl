@@ -1,5 +1,5 @@
 # /etc/hearth/worker.hcl: a worker that offers all of its machine. See
-# docs/configuration.md.
+# docs/reference/configuration.md.
 
 network {
   bind = "10.0.0.9"

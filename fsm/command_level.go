@@ -8,7 +8,7 @@ import (
 )
 
 // BaseFeatureLevel is the level of the empty state. Every version supports it. See
-// docs/adr/0023-feature-levels.md.
+// docs/internals/adr/0023-feature-levels.md.
 const BaseFeatureLevel = 1
 
 // MaxFeatureLevel is the highest level that this version supports. Tests of the upgrade mechanism

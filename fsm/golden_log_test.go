@@ -56,7 +56,7 @@ func TestApply_GoldenLogAcceptsEveryCommand(t *testing.T) {
 			accepted = accepted || lines[n-1] != nil && lines[n].ProtoReflect().Has(kind) && hashes[n] != hashes[n-1]
 		}
 		if !accepted {
-			t.Errorf("%s has no accepted %s command; see docs/checklists/new-command.md", goldenLog, kind.Name())
+			t.Errorf("%s has no accepted %s command; see docs/internals/checklists/new-command.md", goldenLog, kind.Name())
 		}
 	}
 }

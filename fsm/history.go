@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file implements the history. See docs/adr/0024-job-history.md.
+// This file implements the history. See docs/internals/adr/0024-job-history.md.
 
 // maxExpiredRecords bounds the records that expire in one step, so that lowering a limit does not stall
 // the FSM. Later commands continue the work.

@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file implements the usage ledger. See docs/adr/0024-job-history.md.
+// This file implements the usage ledger. See docs/internals/adr/0024-job-history.md.
 
 // DayMs is the length of the day of a model.UsageRecord.
 const DayMs = 24 * 3600 * 1000

@@ -8,7 +8,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// This file implements the table of named jobs. See docs/adr/0040-named-jobs.md.
+// This file implements the table of named jobs. See docs/internals/adr/0040-named-jobs.md.
 
 // ownerPrefix is the prefix of all keys of an owner's jobs. Names contain no NUL.
 func ownerPrefix(owner string, verified bool) []byte {

@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file charges each record's size to its owner. See docs/adr/0041-record-sizes.md.
+// This file charges each record's size to its owner. See docs/internals/adr/0041-record-sizes.md.
 //
 // Unfinished jobs, their named jobs and schedules are in the store tx.active. Nothing can be evicted from it, so
 // checkSize refuses a command that would grow it too much. All other stores hold what is only remembered. They never

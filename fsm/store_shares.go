@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file implements the accounting of the stores that all users share. See docs/adr/0041-record-sizes.md.
+// This file implements the accounting of the stores that all users share. See docs/internals/adr/0041-record-sizes.md.
 
 // load is a number of records and their size in bytes.
 type load struct {

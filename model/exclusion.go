@@ -9,7 +9,7 @@ import (
 const MaxWorkerExclusions = 64
 
 // WorkerExclusion keeps one user's work, or all work, off a worker on which it has failed. The leader
-// decides it; see docs/adr/0032-unhealthy-workers.md. Unless the worker is SetAside, work that no other
+// decides it; see docs/internals/adr/0032-unhealthy-workers.md. Unless the worker is SetAside, work that no other
 // worker could run ignores it.
 type WorkerExclusion struct {
 	ExclusionScope

@@ -21,7 +21,7 @@ const (
 	kindGangBatch Kind = "gang batch"
 )
 
-// policies is explained in docs/architecture.md.
+// policies is explained in docs/internals/architecture.md.
 var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 	KindBatch: {
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,

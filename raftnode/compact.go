@@ -8,7 +8,7 @@ import (
 )
 
 // hashicorp/raft compacts its log by the number of entries, but an entry has between 100 bytes and
-// 512 KiB. This file adds limits in bytes. See docs/adr/0006-raft-storage.md.
+// 512 KiB. This file adds limits in bytes. See docs/internals/adr/0006-raft-storage.md.
 
 const (
 	// pacedBytesPerSecond is how fast a leader appends while compaction or a follower has to catch up.

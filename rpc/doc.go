@@ -8,5 +8,5 @@
 // A standby forwards leader-only calls (forward.go) and holds them during an election (hold.go).
 // Every server also serves gRPC health and reflection.
 //
-// To add a method, see docs/checklists/new-rpc.md.
+// To add a method, see docs/internals/checklists/new-rpc.md.
 package rpc

@@ -6,5 +6,5 @@
 //	limit       bounds what a peer can take from a daemon
 //
 // Package rpc/auth decides what each role may call, and masterd/acl manages tokens. The threat model is in
-// docs/security.md.
+// docs/concepts/security.md.
 package security

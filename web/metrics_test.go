@@ -237,10 +237,10 @@ func TestMetrics_SnapshotErrorFailsScrape(t *testing.T) {
 
 var documented = regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\| (\\w+) \\| ([a-z, ]*)\\|")
 
-// documentedMetrics reads docs/metrics.md: type and labels by name.
+// documentedMetrics reads docs/reference/metrics.md: type and labels by name.
 func documentedMetrics(t *testing.T) map[string][2]string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func documentedMetrics(t *testing.T) map[string][2]string {
 }
 
 func TestMetrics_Reference(t *testing.T) {
-	const path = "../docs/metrics.md"
+	const path = "../docs/reference/metrics.md"
 	const marker = "<!-- Generated below by: go test ./web -run TestMetrics_Reference -update -->\n"
 	got, err := os.ReadFile(path)
 	if err != nil {
@@ -278,7 +278,7 @@ func TestMetrics_Reference(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if diff := cmp.Diff(string(want), string(got)); diff != "" {
-		t.Errorf("docs/metrics.md is out of date; rerun this test with -update (-want +got):\n%s", diff)
+		t.Errorf("docs/reference/metrics.md is out of date; rerun this test with -update (-want +got):\n%s", diff)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/api"
 )
 
-var update = flag.Bool("update", false, "update schema.json and docs/metrics.md")
+var update = flag.Bool("update", false, "update schema.json and docs/reference/metrics.md")
 
 // apiSchema maps each API path to its response fields and their types. Nested fields have dotted
 // names.

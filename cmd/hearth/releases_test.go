@@ -21,7 +21,7 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// releasesDir has one fixture per release. They enforce docs/compatibility.md, so make golden must not
+// releasesDir has one fixture per release. They enforce docs/reference/compatibility.md, so make golden must not
 // rewrite them.
 const releasesDir = "../testdata/releases"
 
@@ -75,7 +75,7 @@ func TestReleases_InterfacesRemain(t *testing.T) {
 	eachRelease(t, write, func(t *testing.T, dir string) {
 		for line := range strings.SplitSeq(strings.TrimSpace(readFile(t, filepath.Join(dir, file))), "\n") {
 			if _, found := slices.BinarySearch(current, line); !found {
-				t.Errorf("%q was removed or changed; see docs/compatibility.md", line)
+				t.Errorf("%q was removed or changed; see docs/reference/compatibility.md", line)
 			}
 		}
 	})
@@ -100,7 +100,7 @@ func interfaces(t *testing.T) []string {
 		"configuration": "(?m)^\\| `([^`]+)` \\|",
 		"metrics":       "(?m)^\\| `([^`]+)` \\| (\\w+)",
 	} {
-		for _, m := range regexp.MustCompile(row).FindAllStringSubmatch(readFile(t, "../../docs/"+page+".md"), -1) {
+		for _, m := range regexp.MustCompile(row).FindAllStringSubmatch(readFile(t, "../../docs/reference/"+page+".md"), -1) {
 			lines = append(lines, page+" "+strings.Join(m[1:], " "))
 		}
 	}

@@ -22,7 +22,7 @@ func manual(t *testing.T) map[string]string {
 	t.Helper()
 	dir := t.TempDir()
 	at := time.Unix(1700000000, 0).UTC()
-	if err := writeManual(dir, "1.2.3", filepath.Join("..", "..", "docs", "configuration.md"), at); err != nil {
+	if err := writeManual(dir, "1.2.3", filepath.Join("..", "..", "docs", "reference", "configuration.md"), at); err != nil {
 		t.Fatal(err)
 	}
 	out := map[string]string{}

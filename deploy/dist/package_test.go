@@ -55,7 +55,7 @@ func successor(t *testing.T, deb string) string {
 	return next
 }
 
-// jobScript installs a cluster of one host as docs/quickstart.md does, and runs submitScript as Ann.
+// jobScript installs a cluster of one host as docs/operators/install.md does, and runs submitScript as Ann.
 const jobScript = `
 hearth cluster init /prod 127.0.0.1
 hearth cluster install /prod/127.0.0.1.bundle

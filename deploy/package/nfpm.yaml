@@ -85,7 +85,7 @@ contents:
   - src: deploy/*.hcl
     dst: /usr/share/doc/hearth/examples/
     file_info: { mode: 0644 }
-  - src: docs/configuration.md
+  - src: docs/reference/configuration.md
     dst: /usr/share/doc/hearth/configuration.md
     file_info: { mode: 0644 }
 

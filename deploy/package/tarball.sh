@@ -11,7 +11,7 @@ install -D "$binary" "$top/bin/hearth"
 install -Dm 644 "$generated/completions/hearth.bash" "$top/share/bash-completion/completions/hearth"
 install -Dm 644 -t "$top/share/fish/vendor_completions.d" "$generated/completions/hearth.fish"
 install -Dm 644 -t "$top/share/zsh/site-functions" "$generated/completions/_hearth"
-install -Dm 644 -t "$top/share/doc/hearth" LICENSE "$generated/THIRD-PARTY-LICENSES" CHANGELOG.md docs/configuration.md
+install -Dm 644 -t "$top/share/doc/hearth" LICENSE "$generated/THIRD-PARTY-LICENSES" CHANGELOG.md docs/reference/configuration.md
 install -Dm 644 -t "$top/share/hearth" deploy/*.hcl deploy/*.service
 cp -r "$generated/man" "$top/share"
 

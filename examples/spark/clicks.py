@@ -1,4 +1,4 @@
-"""Counts clicks by page with Structured Streaming, for ever. See docs/streaming.md.
+"""Counts clicks by page with Structured Streaming, for ever. See docs/users/streaming.md.
 
     hearth spark submit --name clicks --supervise --replace clicks.py DIR
 

@@ -37,7 +37,7 @@ type rule struct {
 	executor, driver, program string
 }
 
-// rules lists the specific before the general. docs/failures.md has the same table.
+// rules lists the specific before the general. docs/users/failures.md has the same table.
 var rules = []rule{ //nolint:gochecknoglobals // a constant table
 	{
 		pattern: regexp.MustCompile(`Not enough memory to build and broadcast the table|` +

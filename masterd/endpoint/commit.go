@@ -95,7 +95,7 @@ func (c *Committer) awaitRoom(ctx context.Context, cmd *replogv1.Command) (relea
 
 // proposeIfAccepted keeps retries, and commands that a dry run refuses, out of the log. A refused command would cost
 // every master disk space, and the name of a missing secret may be a misplaced value. The FSM still checks what is
-// proposed, because the state can change in between. See docs/adr/0002-commands-and-request-ids.md.
+// proposed, because the state can change in between. See docs/internals/adr/0002-commands-and-request-ids.md.
 func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error) {
 	caughtUp := c.Leader.Leading()
 	began := time.Now()

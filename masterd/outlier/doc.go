@@ -2,7 +2,7 @@
 // always the emptiest, so it would otherwise attract and fail the whole queue.
 //
 // The leader's scheduling loop calls Detector.Decide before each pass, and Detector.Admit after it.
-// docs/scheduling.md has the rules with examples, and DESIGN.md follows one through the code.
+// docs/reference/scheduling.md has the rules with examples, and DESIGN.md follows one through the code.
 //
 // Terms:
 //

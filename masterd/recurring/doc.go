@@ -2,5 +2,5 @@
 // delivers events to webhooks. It also triggers the checks for downtime and recovery.
 //
 // The loop keeps nothing that a new leader needs. It proposes what the replicated records ask for, and the FSM
-// rejects a proposal that is repeated or out of date. See docs/adr/0040-named-jobs.md.
+// rejects a proposal that is repeated or out of date. See docs/internals/adr/0040-named-jobs.md.
 package recurring

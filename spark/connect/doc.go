@@ -3,7 +3,7 @@
 //
 // The proxy copies HTTP/2 streams without decoding plans or results, so it works with every release of the
 // protocol and its memory does not depend on their size. It has no state that a session needs: Spark's
-// client reattaches to a query through any master. See docs/adr/0029-spark-connect.md.
+// client reattaches to a query through any master. See docs/internals/adr/0029-spark-connect.md.
 //
 // A server's idle timeout is the master's setting spark.connect_idle_timeout (package config), which template.go
 // passes as an argument to the server's JVM, where spark/jvm/server/ConnectServer.java enforces it by exiting.

@@ -27,7 +27,7 @@ const (
 )
 
 // HistoryTemplate holds the operator's settings for History Servers. Each shows one application, so that the
-// right to read it opens no other. See docs/adr/0036-history-servers.md.
+// right to read it opens no other. See docs/internals/adr/0036-history-servers.md.
 type HistoryTemplate struct {
 	HeapMiB int64 // 0 means Spark's default
 	// IdleTimeout is how long a server runs without a request.

@@ -16,11 +16,13 @@ var testNames = regexp.MustCompile("`(?:([a-z][a-z0-9/-]*)\\.)?((?:Test|Fuzz|Ben
 func TestDocs_NamedTestsExist(t *testing.T) {
 	tests := testsByDir(t)
 	tests[""] = slices.Concat(slices.Collect(maps.Values(tests))...)
-	tests[""] = append(tests[""], "TestSim")                           // the prefix of simulations
-	documents, _ := filepath.Glob(filepath.Join(root, "docs", "*.md")) // the patterns are valid
-	nested, _ := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
-	designs, _ := filepath.Glob(filepath.Join(root, "*", "*", "DESIGN.md"))
-	for _, path := range slices.Concat(documents, nested, designs) {
+	tests[""] = append(tests[""], "TestSim") // the prefix of simulations
+	var documents []string
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "docs/*/*/*.md", "*/*/DESIGN.md"} {
+		matches, _ := filepath.Glob(filepath.Join(root, pattern)) // the patterns are valid
+		documents = append(documents, matches...)
+	}
+	for _, path := range documents {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

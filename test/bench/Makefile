@@ -2,7 +2,7 @@
 
 include ../../tools/common.mk
 
-## The benchmarks of docs/performance.md. PAIRS=n sets the number of rounds.
+## The benchmarks of docs/concepts/performance.md. PAIRS=n sets the number of rounds.
 
 E2E         = ./test/bench/compare
 PACKAGES   ?= ./...
@@ -53,7 +53,7 @@ OLD    := $(CACHE)/before
 
 replay: POLICY = fair
 replay: build ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision plots both in .cache/replay.svg)
-	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see docs/performance.md" >&2; exit 1; }
+	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see docs/concepts/performance.md" >&2; exit 1; }
 ifneq ($(BEFORE),)
 	rm -rf $(OLD) && mkdir -p $(OLD)/src && git archive $(BEFORE) | tar -x -C $(OLD)/src
 	$(GO) -C $(OLD)/src build -o $(OLD)/hearth ./cmd/hearth && rm -r $(OLD)/src

@@ -34,7 +34,7 @@ func NewDeployment(t *testing.T, page, binary string, s Size) *Deployment {
 	}
 	path := filepath.Join(t.TempDir(), "hearth")
 	InstallBinary(t, binary, path)
-	return &Deployment{Page: RepoPath("docs/runbooks/" + page), Ports: NewReservation(t), Cluster: NewClusterOf(t, path, s)}
+	return &Deployment{Page: RepoPath("docs/operators/" + page), Ports: NewReservation(t), Cluster: NewClusterOf(t, path, s)}
 }
 
 // Etc returns the directory that replaces /etc/hearth for a daemon.
@@ -186,8 +186,8 @@ func (c *Cluster) Shell(t *testing.T, dir, script string) Result {
 	return StartWith(t, dir, "bash", env, "", "-euo", "pipefail", "-c", script).Wait(t).WantCode(t, 0)
 }
 
-// RunbookStep returns the first shell block under a heading of docs/runbooks/NAME.md.
+// RunbookStep returns the first shell block under a heading of docs/operators/NAME.md.
 func RunbookStep(t *testing.T, name, heading string) string {
 	t.Helper()
-	return DocBlocks(t, RepoPath("docs/runbooks/"+name+".md"), heading, "sh")[0]
+	return DocBlocks(t, RepoPath("docs/operators/"+name+".md"), heading, "sh")[0]
 }

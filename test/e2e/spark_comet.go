@@ -4,7 +4,7 @@ package e2e
 
 import "testing"
 
-// CometSpark is the Spark release of docs/integrations/comet.md.
+// CometSpark is the Spark release of docs/users/integrations/comet.md.
 const CometSpark = "4.1.4"
 
 // CometJar returns the path of the jar in tools/jars.txt, which it downloads on first use.

@@ -46,7 +46,7 @@ func Run(dir string, rules Rules) error {
 		switch {
 		case len(content) == 0:
 		case !found:
-			errs = append(errs, fmt.Errorf("%s has no corruption rule; add one to this test and to docs/formats", name))
+			errs = append(errs, fmt.Errorf("%s has no corruption rule; add one to this test and to docs/internals/formats", name))
 		case rules[pattern] != nil:
 			delete(unused, pattern)
 			flips = append(flips, func() error {

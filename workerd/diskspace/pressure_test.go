@@ -208,7 +208,7 @@ func TestCleaner_FullVolume(t *testing.T) {
 	}
 }
 
-// runbookWorker plays the examples of docs/runbooks/full-disk.md on a small volume. 100 KiB stand for 1 GiB.
+// runbookWorker plays the examples of docs/operators/full-disk.md on a small volume. 100 KiB stand for 1 GiB.
 type runbookWorker struct {
 	*testing.T
 	dir     *workdir.Dir

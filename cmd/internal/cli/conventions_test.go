@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 )
 
-// These tests walk the command tree, so that a new command or flag follows the conventions in docs/cli.md.
+// These tests walk the command tree, so that a new command or flag follows the conventions in docs/reference/cli.md.
 
 // eachFlag visits the flags of all commands that users see. It skips the options that `hearth spark submit` takes over
 // from spark-submit, because Spark has chosen their names.

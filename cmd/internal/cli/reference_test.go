@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	referencePath   = "../../../docs/cli.md"
+	referencePath   = "../../../docs/reference/cli.md"
 	referenceMarker = "<!-- Generated below by: go test ./cmd/internal/cli -run TestReference -update -->\n"
 )
 
@@ -32,7 +32,7 @@ func TestReference_UpToDate(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Errorf("docs/cli.md is out of date; rerun this test with -update (-want +got):\n%s", diff)
+		t.Errorf("docs/reference/cli.md is out of date; rerun this test with -update (-want +got):\n%s", diff)
 	}
 }
 

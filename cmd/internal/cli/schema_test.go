@@ -89,7 +89,7 @@ func TestJSON_Schema(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "update schema.golden and docs/cli.md")
+var update = flag.Bool("update", false, "update schema.golden and docs/reference/cli.md")
 
 // fields lists the JSON fields of a struct with their kinds, nested ones
 // indented.

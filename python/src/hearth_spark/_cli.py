@@ -17,7 +17,7 @@ from ._errors import HearthError, JobNotFoundError, ServerInUseError
 
 StrPath = str | os.PathLike[str]
 
-# By exit code; see docs/cli.md.
+# By exit code; see docs/reference/cli.md.
 ERRORS: dict[int, type[Exception]] = {5: ServerInUseError, 124: TimeoutError, 125: JobNotFoundError}
 PREFIX = "hearth: "
 # connect() can often resolve this error, so only the exception reports it.

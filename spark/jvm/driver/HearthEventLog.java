@@ -20,7 +20,7 @@ import scala.Option;
  * Turns on the event log in model.EventLogDir for a SparkContext that has chosen no other. The
  * worker cannot decide that, because programs also set properties in code.
  *
- * <p>The log keeps its newest part. See docs/formats/event-log.md.
+ * <p>The log keeps its newest part. See docs/internals/formats/event-log.md.
  */
 public class HearthEventLog implements SparkPlugin, DriverPlugin {
   private static final String NAME = "HearthEventLog";

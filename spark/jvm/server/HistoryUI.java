@@ -229,7 +229,7 @@ public class HistoryUI {
   /**
    * Copies one application's events from an untrusted log, which may have those of several
    * SparkContexts. After a gap, it starts again at the next snapshot. See
-   * docs/formats/event-log.md.
+   * docs/internals/formats/event-log.md.
    */
   static class Events {
     /**

@@ -146,7 +146,7 @@ func compareWithComet(t *testing.T, r *bench.Report, job []string) {
 	comet.Home = t.TempDir() + "/spark"
 	e2e.RunTool(t, "", "cp", "-rs", plain.Home, comet.Home)
 	e2e.CopyInto(t, comet.Home+"/jars", e2e.CometJar(t))
-	properties := e2e.DocBlocks(t, e2e.RepoPath("docs/integrations/comet.md"), "## Install it", "properties")[0]
+	properties := e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/comet.md"), "## Install it", "properties")[0]
 	e2e.RunTool(t, properties, "install", "-D", "-m", "644", "/dev/stdin", comet.Home+"/conf/spark-defaults.conf")
 
 	size := wholeMachine(t)

@@ -66,7 +66,7 @@ type chaosRun struct {
 }
 
 // TestChaos_RandomFaults runs rounds of random faults under load, and checks the guarantees in
-// docs/reliability.md after each. The seed determines the schedule, not the timing of the daemons.
+// docs/concepts/reliability.md after each. The seed determines the schedule, not the timing of the daemons.
 func TestChaos_RandomFaults(t *testing.T) {
 	if os.Getenv("HEARTH_E2E_ISOLATED") == "" {
 		t.Skip("changes the network of its own process: make -C test/e2e chaos runs it in a namespace")

@@ -22,7 +22,7 @@ import (
 // runDiagnoseSection runs the shell blocks of one section of the runbook in dir.
 func runDiagnoseSection(t *testing.T, c *e2e.Cluster, dir, heading string, env ...string) e2e.Result {
 	t.Helper()
-	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/runbooks/diagnose.md"), heading, "sh")
+	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/diagnose.md"), heading, "sh")
 	script := "set -euo pipefail\nPATH=" + filepath.Dir(e2e.Binary) + ":$PATH\n" + strings.Join(steps, "")
 	script = strings.ReplaceAll(script, "seconds=30", "seconds=1")
 	return e2e.StartWith(t, dir, "bash", c.Env(c.MasterList, env...), "", "-c", script).Wait(t)
@@ -92,7 +92,7 @@ func TestRunbook_Diagnose(t *testing.T) {
 		runDiagnoseSection(t, c, dir, "## Check the cluster").WantCode(t, 0)
 		c.SameState(t) // the survivor knows the token
 		c.NoQuorum = true
-		want := []string{"no leader", "1 of 3 voters reachable", "docs/runbooks/lost-quorum.md"}
+		want := []string{"no leader", "1 of 3 voters reachable", "docs/operators/lost-quorum.md"}
 		for _, m := range c.Masters[1:] {
 			m.Proc.Kill9(t)
 			want = append(want, m.ID+" at "+m.GRPC)

@@ -31,7 +31,7 @@ var (
 // namespace.
 func TestDocs_TLSWalkthrough(t *testing.T) {
 	testtier.Long(t)
-	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/tls-walkthrough.md"), quickstartHeading, "sh")
+	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/tls-walkthrough.md"), quickstartHeading, "sh")
 	if len(steps) != 4 {
 		t.Fatalf("the quick start has %d blocks, want 4", len(steps))
 	}
@@ -104,7 +104,7 @@ func runDocSteps(t *testing.T, steps []string) e2e.Result {
 
 // Each step of the tutorial must print exactly its text block.
 func TestDocs_BatchTutorial(t *testing.T) {
-	page := e2e.RepoPath("docs/batch-tutorial.md")
+	page := e2e.RepoPath("docs/users/batch-tutorial.md")
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestDocs_BatchTutorial(t *testing.T) {
 
 // The cluster has four cores, so the guide's job can run only by preempting its service.
 func TestDocs_SharingGuide(t *testing.T) {
-	page, tutorial := e2e.RepoPath("docs/sharing.md"), e2e.RepoPath("docs/batch-tutorial.md")
+	page, tutorial := e2e.RepoPath("docs/operators/sharing.md"), e2e.RepoPath("docs/users/batch-tutorial.md")
 	steps := e2e.DocBlocks(t, tutorial, "## 1. Start a cluster", "sh")
 	steps = append(steps, "hearth submit --wait -- true") // waits for the worker
 	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(e2e.ReadText(t, page), -1) {

@@ -26,7 +26,7 @@ func TestSparkTools_Comet(t *testing.T) {
 	r := newGuideRig(t, installs[0], installs[1])
 	r.install(t, installStep, "root", r.hosts...)
 	r.logIn(t)
-	g := &guide{rig: r.rig, page: e2e.RepoPath("docs/integrations/comet.md"), user: rigOperator}
+	g := &guide{rig: r.rig, page: e2e.RepoPath("docs/users/integrations/comet.md"), user: rigOperator}
 	r.installComet(t, g, installs[1])
 	r.operate(t, "settings", "set", "spark.ui.enabled=false",
 		"spark.driver.defaultJavaOptions="+e2e.QuickJVM, "spark.executor.defaultJavaOptions="+e2e.QuickJIT)

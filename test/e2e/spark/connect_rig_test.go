@@ -29,7 +29,7 @@ func newConnectRig(t *testing.T, s e2e.SparkInstall, conf e2e.SparkConf) *rig {
 
 func (r *rig) withConnect(t *testing.T, conf e2e.SparkConf) *rig {
 	t.Helper()
-	block := e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Turn it on", "hcl")[0]
+	block := e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Turn it on", "hcl")[0]
 	names := e2e.ReadText(t, r.client.path("/etc/hosts"))
 	for _, h := range r.hosts {
 		const file = "/etc/hearth/master.hcl"
@@ -244,7 +244,7 @@ func TestSparkDeployment_ConnectTablesAndModels(t *testing.T) {
 		}
 
 		shared := r.tempDir(t)
-		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Save tables", "properties")[0]
+		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Save tables", "properties")[0]
 		r.client.write(t, "/etc/tables.conf", strings.ReplaceAll(guide, "/shared/warehouse", shared))
 		for _, user := range []string{ann, bob} {
 			r.client.shell(t, user, "hearth spark connect restart --properties-file /etc/tables.conf")
@@ -261,7 +261,7 @@ StringIndexer(inputCol="name", outputCol="index").fit(spark.table("t")).labels`,
 
 func TestSparkTools_Jupyter(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("docs/integrations/jupyter.md")
+		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("docs/users/integrations/jupyter.md")
 		r := newConnectRig(t, s, quickServers(t))
 		run := func(script string) string {
 			return e2e.StartLogged(t, "jupyter", nil, append(r.client.as(bob), "bash", "-euc", "PATH="+env+"/bin:$PATH\n"+script)...).Succeed(t)
@@ -279,7 +279,7 @@ func TestSparkTools_Jupyter(t *testing.T) {
 		}
 
 		r.operate(t, "queue", "set", "research")
-		run(e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Manage your server", "sh")[0])
+		run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Manage your server", "sh")[0])
 		var list api.ConnectServersView
 		if r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list); len(list.Servers) != 1 || len(list.Servers[0].Properties) != 3 {
 			t.Errorf("got %+v, want Bob's three saved properties", list.Servers)

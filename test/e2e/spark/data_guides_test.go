@@ -94,7 +94,7 @@ func (g *guide) wantOutput(t *testing.T, script, pattern string) {
 func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 	s, env := guideSpark(t, "4.1.4")[0], e2e.PythonEnv(t, "dbt")
 	r := newDataRig(t, s, "lake")
-	g := r.page("docs/integrations/iceberg.md")
+	g := r.page("docs/users/integrations/iceberg.md")
 	g.answer(t, g.block(t, "Store the credentials", "sh"), dbPassword, s3KeyID, s3Key)
 	r.client.write(t, "/home/ann/lake.conf", g.block(t, "Describe the catalog", "properties"))
 	g.wantOutput(t, g.block(t, "Use it in a notebook", "sh"), `^hearth: executors get .*\nstarting driver-\S+\n$`) // and no warning
@@ -104,12 +104,12 @@ func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 	notebook.Want(t, `sorted(spark.table("shop.orders").collect())`, `[[1,"ada",30],[2,"bo",5],[3,"ada",12]]`)
 
 	t.Run("JDBC", func(t *testing.T) {
-		g := r.page("docs/integrations/jdbc.md")
+		g := r.page("docs/users/integrations/jdbc.md")
 		g.profile = "PATH=" + rigSparkHome(s) + "/bin:$PATH; export SPARK_HOME=" + rigSparkHome(s) + "\n"
 		g.wantOutput(t, g.block(t, "Trust the cluster", "sh")+g.block(t, "Query with Beeline", "sh"), `\| ada +\| 42 `)
 	})
 	t.Run("dbt", func(t *testing.T) {
-		g := r.page("docs/integrations/dbt.md")
+		g := r.page("docs/users/integrations/dbt.md")
 		g.activate(env)
 		g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect", "sh")
 		g.run(t, g.block(t, "Create a project", "sh")+g.block(t, "Run", "sh")).Succeed(t)
@@ -146,7 +146,7 @@ func TestSparkTools_ExampleETL(t *testing.T) {
 func TestSparkTools_UpgradeSpark(t *testing.T) {
 	const try, promote, remove = "Try it on one worker", "Make it the default", "Remove the old release"
 	installs := guideSpark(t, "4.1.4", "4.3.0")
-	r, runbook := newGuideRig(t, installs[0], installs[1]), e2e.NewGuide(e2e.RepoPath("docs/runbooks/upgrade-spark.md"))
+	r, runbook := newGuideRig(t, installs[0], installs[1]), e2e.NewGuide(e2e.RepoPath("docs/operators/upgrade-spark.md"))
 	r.install(t, installStep, "root", r.hosts...)
 	r.logIn(t)
 	r.operate(t, "settings", "set", "spark.dynamicAllocation.initialExecutors=0", "spark.cores.max=1", "spark.ui.enabled=false",

@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// guide follows a page of docs/integrations on three hosts that require tokens.
+// guide follows a page of docs/users/integrations on three hosts that require tokens.
 type guide struct {
 	*rig
 	page    string
@@ -36,7 +36,7 @@ func newGuide(t *testing.T, page, user string, installs ...e2e.SparkInstall) *gu
 	for _, s := range installs {
 		r.client.shell(t, "root", "ln -sT "+rigSparkHome(s)+" /opt/spark")
 	}
-	return &guide{rig: r, page: e2e.RepoPath("docs/integrations/" + page + ".md"), user: user}
+	return &guide{rig: r, page: e2e.RepoPath("docs/users/integrations/" + page + ".md"), user: user}
 }
 
 // activate puts a Python environment on the user's PATH. The hosts reach no package index, so pip only

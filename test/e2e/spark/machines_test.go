@@ -21,7 +21,7 @@ import (
 // singleton, which stand in for streams.
 func newStreamRig(t *testing.T) (r guideRig, streams []string) {
 	t.Helper()
-	r = guideRig{newRigHosts(t, rigOptions{}), e2e.NewGuide(e2e.RepoPath("docs/quickstart.md")), guideShell}
+	r = guideRig{newRigHosts(t, rigOptions{}), e2e.NewGuide(e2e.RepoPath("docs/operators/install.md")), guideShell}
 	for _, h := range append(r.others(nil), r.client) {
 		h.shell(t, "root", `mkdir /home/root; printf '%s hearth.example.org\n' `+guideHosts+" >>/etc/hosts")
 		t.Cleanup(func() { h.checkInstalledLogs(t) })

@@ -50,7 +50,7 @@ func (c *nightlyChannel) await(t *testing.T, pattern string) {
 
 func TestSparkTools_NightlyGuide(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		page, dir, channel := e2e.RepoPath("docs/recurring-jobs.md"), t.TempDir(), &nightlyChannel{}
+		page, dir, channel := e2e.RepoPath("docs/users/recurring-jobs.md"), t.TempDir(), &nightlyChannel{}
 		receiver := httptest.NewServer(channel)
 		t.Cleanup(receiver.Close)
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels

@@ -243,7 +243,7 @@ var volatile = []struct {
 	{"TEMP", regexp.MustCompile(regexp.QuoteMeta(os.TempDir()) + `/TestStandalone_\w+[^/]*/\d+`)},
 }
 
-// intendedDifferences are the only ones that the test accepts. docs/spark.md must contain each phrase.
+// intendedDifferences are the only ones that the test accepts. docs/reference/spark.md must contain each phrase.
 // A pattern matches "PATH: OBSERVATION: STANDALONE -> HEARTH", where a missing value is "<none>".
 var intendedDifferences = []struct{ phrase, pattern string }{
 	{"has Hearth's `HEARTH_` variables", `(variable |spark.executorEnv.)_?HEARTH_\w+: <none>`},
@@ -272,10 +272,10 @@ func TestStandalone_SameProbe(t *testing.T) {
 	t.Setenv("LC_ALL", "C.UTF-8") // otherwise Java garbles the submitter's arguments
 	jar, inputs := scalaJar(t, s, "Probe"), probeInputs(t)
 	managers := []*probeManager{startStandalone(t, s), startProbeCluster(t, s)}
-	docs := strings.Join(strings.Fields(e2e.ReadText(t, e2e.RepoPath("docs/spark.md"))), " ")
+	docs := strings.Join(strings.Fields(e2e.ReadText(t, e2e.RepoPath("docs/reference/spark.md"))), " ")
 	for _, d := range intendedDifferences {
 		if !strings.Contains(docs, d.phrase) {
-			t.Errorf("docs/spark.md does not say %q", d.phrase)
+			t.Errorf("docs/reference/spark.md does not say %q", d.phrase)
 		}
 	}
 	for _, path := range probePaths {

@@ -24,7 +24,7 @@ const (
 	guideShell = `ln -sf /bin/true dpkg; PATH=.:$PATH; export HEARTH_CONFIG_{WORKER_CORES=4,WORKER_MEMORY=8g,SPARK_CLASS_SHARING=false}`
 )
 
-// Runs the commands of docs/quickstart.md as they are, and does what the prose asks for. The hosts have
+// Runs the commands of docs/operators/install.md as they are, and does what the prose asks for. The hosts have
 // no systemd, which make -C test/e2e vm covers.
 func TestSparkDeployment_Quickstart(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
@@ -149,7 +149,7 @@ func newGuideRig(t *testing.T, s e2e.SparkInstall, more ...e2e.SparkInstall) gui
 		t.Cleanup(func() { h.checkInstalledLogs(t) })
 	}
 	hosts.client.shell(t, rigOperator, "mkdir bin dist; ln -s /usr/bin/hearth bin; touch dist/hearth_0_amd64.deb")
-	r := guideRig{hosts, e2e.NewGuide(e2e.RepoPath("docs/quickstart.md")), guideShell}
+	r := guideRig{hosts, e2e.NewGuide(e2e.RepoPath("docs/operators/install.md")), guideShell}
 	r.step(t, "1. Describe the cluster")
 	return r
 }

@@ -43,7 +43,7 @@ type rigOptions struct {
 	largeFirstWorker bool
 }
 
-// rig is a deployment like that of docs/quickstart.md: three hosts that each run a master and a
+// rig is a deployment like that of docs/operators/install.md: three hosts that each run a master and a
 // worker under the package's users, and a client host. It needs root and does not modify the machine.
 type rig struct {
 	rigOptions
@@ -434,7 +434,7 @@ func (r *rig) spark() e2e.SparkInstall {
 	return e2e.SparkInstall{Version: s.Version, Home: rigSparkHome(s), Wrapper: r.login(rigSubmitter), Shared: r.shared}
 }
 
-// SparkConf returns the properties that docs/spark.md prescribes for the rig's security, plus more.
+// SparkConf returns the properties that docs/reference/spark.md prescribes for the rig's security, plus more.
 func (r *rig) sparkConf(t testing.TB, more e2e.SparkConf) e2e.SparkConf {
 	t.Helper()
 	if r.security == requiredTokens {

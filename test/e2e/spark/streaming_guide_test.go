@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-const streamingGuide = "docs/streaming.md"
+const streamingGuide = "docs/users/streaming.md"
 
 // lockingPrologue gives a driver a child that holds a lock, so the kernel detects a second driver. After SIGTERM,
 // the child stays for as long as the file "linger" exists.
@@ -49,7 +49,7 @@ print("listening", flush=True)
 server.serve_forever()
 `
 
-// Follows docs/streaming.md on an installed cluster with large workers and no Spark settings, and kills the
+// Follows docs/users/streaming.md on an installed cluster with large workers and no Spark settings, and kills the
 // leader in the middle of the deployment. Meanwhile a nightly job fails, and recovers under the next leader.
 func TestSparkDeployment_StreamingGuideAndNightlyJob(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {

@@ -22,11 +22,11 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// relaunchWithin is the time that docs/reliability.md promises for a supervised driver.
+// relaunchWithin is the time that docs/concepts/reliability.md promises for a supervised driver.
 const relaunchWithin = 15 * time.Second
 
 // One query with a checkpoint goes through each row of the table of supervised drivers in
-// docs/reliability.md, while its input keeps arriving.
+// docs/concepts/reliability.md, while its input keeps arriving.
 func TestSparkDeployment_SupervisedStreaming(t *testing.T) {
 	forEachSpark(t, testSupervisedStreaming)
 }

@@ -19,7 +19,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newConnectRig(t, s, quickServers(t))
 		guide := func(heading, language string) string {
-			return strings.TrimSpace(e2e.DocBlocks(t, e2e.RepoPath("docs/users.md"), "## "+heading, language)[0])
+			return strings.TrimSpace(e2e.DocBlocks(t, e2e.RepoPath("docs/operators/users.md"), "## "+heading, language)[0])
 		}
 		asAnn := func(argv ...string) string {
 			return e2e.StartLogged(t, "Ann", nil, append(r.client.as(ann), argv...)...).Succeed(t)

@@ -51,10 +51,10 @@ func (r *rig) inProject(t *testing.T, script string) *e2e.LoggedProcess {
 	return e2e.StartLogged(t, script, nil, append(r.client.as(ann), "bash", "-euc", "mkdir -p shop; cd shop\n"+script)...)
 }
 
-// runPythonGuide runs the first example of docs/python-api.md in Ann's project, followed by more code.
+// runPythonGuide runs the first example of docs/users/python-package.md in Ann's project, followed by more code.
 func (r *rig) runPythonGuide(t *testing.T, more string) string {
 	t.Helper()
-	example := e2e.DocBlocks(t, e2e.RepoPath("docs/python-api.md"), "## Start", "python")[0]
+	example := e2e.DocBlocks(t, e2e.RepoPath("docs/users/python-package.md"), "## Start", "python")[0]
 	r.client.write(t, "/etc/example.py", example+"\nprint(*job.logs(), sep='\\n')\n"+more)
 	out := r.inProject(t, "echo swordfish | ~/venv/bin/hearth secret set shop-db; ~/venv/bin/python /etc/example.py").Succeed(t)
 	wantMatches(t, out, "driver: hello 1st 2026-12-31", "udf: hello 1st", "password: 9")

@@ -311,13 +311,13 @@ func TestSystemd_WorkerRestartsAfterCrash(t *testing.T) {
 	}
 }
 
-// Follows docs/quickstart.md for one host. The VM has no network, Java or Spark.
+// Follows docs/operators/install.md for one host. The VM has no network, Java or Spark.
 func TestSystemd_InstallGuide(t *testing.T) {
 	useMachine(t)
 	home := t.TempDir()
 	in := installation{[]string{"HOME=" + home, "XDG_CONFIG_HOME=" + home}}
 	asRoot(t, fmt.Sprintf("mkdir %s/dist && cp hearth.deb %[1]s/dist/hearth_0_amd64.deb && dpkg-deb -x hearth.deb %[1]s", home))
-	guide := e2e.NewGuide("quickstart.md")
+	guide := e2e.NewGuide("install.md")
 	step := func(heading string) string {
 		t.Helper()
 		script := strings.ReplaceAll(strings.Join(guide.Blocks(t, heading), ""), "10.0.0.1 10.0.0.2 10.0.0.3", "127.0.0.1")

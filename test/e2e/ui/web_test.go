@@ -162,7 +162,7 @@ func float(n int64) string { return fmt.Sprintf("%g", float64(n)) }
 
 func TestMetrics_MatchDocs(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 1})
-	text, err := os.ReadFile(e2e.RepoPath("docs/metrics.md"))
+	text, err := os.ReadFile(e2e.RepoPath("docs/reference/metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// The bound of a search without --tail. The help of `hearth logs` and docs/logs.md state it.
+// The bound of a search without --tail. The help of `hearth logs` and docs/users/logs.md state it.
 const (
 	searchProcesses = 2000
 	searchBytes     = 1 << 30

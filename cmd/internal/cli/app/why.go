@@ -28,7 +28,7 @@ accepted any resources".
 ` + jobArgumentHelp + ` For the name of a schedule, it also explains the next run.
 
 For scripts, -o json gives each reason a code and its numbers as separate fields.
-docs/scheduling.md and docs/failures.md list the codes.`,
+docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
 		Example: "  hearth why etl.py\n  hearth why driver-20261130061500-0003 -o json",
 		Args:    cobra.ExactArgs(1),
 	}

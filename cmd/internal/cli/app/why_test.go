@@ -43,14 +43,14 @@ func TestWhy_EveryCodeIsDocumented(t *testing.T) {
 		}
 		return string(data)
 	}
-	docs := read("docs/scheduling.md") + read("docs/failures.md")
+	docs := read("docs/reference/scheduling.md") + read("docs/users/failures.md")
 	codes := regexp.MustCompile(`WhyCode = "(\w+)"`).FindAllStringSubmatch(read("api/why.go")+read("cmd/internal/cli/app/schedule_why.go"), -1)
 	if len(codes) < 30 {
 		t.Errorf("only %d codes were found", len(codes))
 	}
 	for _, code := range codes {
 		if !strings.Contains(docs, "\n| `"+code[1]+"` |") {
-			t.Errorf("no table in docs/scheduling.md or docs/failures.md has a row for %s", code[1])
+			t.Errorf("no table in docs/reference/scheduling.md or docs/users/failures.md has a row for %s", code[1])
 		}
 	}
 }

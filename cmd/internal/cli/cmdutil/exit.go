@@ -12,7 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Exit codes, documented in docs/cli.md.
+// Exit codes, documented in docs/reference/cli.md.
 const (
 	ExitOK         = 0
 	ExitFailed     = 1

@@ -43,7 +43,7 @@ but remains a Raft peer: restart it with the same data directory, on any
 address. SIGHUP reloads certificates and the log level.
 
 These flags start a master by hand. For all other keys, such as timeouts and the
-log archive, see "man hearth.hcl" or docs/configuration.md. Flags override
+log archive, see "man hearth.hcl" or docs/reference/configuration.md. Flags override
 HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the --config file.
 
 The master writes its addresses to listening.json in the data directory, and to

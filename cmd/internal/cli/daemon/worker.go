@@ -41,7 +41,7 @@ The worker finds the leader through any Serf member in --join. With only
 --masters, it contacts those masters first and joins Serf through them.
 
 These flags start a worker by hand. For all other keys, such as disk limits and
-the Python index, see "man hearth.hcl" or docs/configuration.md. Flags override
+the Python index, see "man hearth.hcl" or docs/reference/configuration.md. Flags override
 HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the --config file. The
 worker writes its addresses to ready.json in the data directory.
 
