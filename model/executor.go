@@ -30,7 +30,7 @@ type Executor struct {
 	Leaving bool
 	// PreemptTick is the end of a preempted executor's grace, on the cluster clock. It is 0 for others.
 	PreemptTick int64
-	// ReservedTick is that of its job when the process was placed.
+	// ReservedTick is when its job reserved or preempted for the process, or 0. It counts as started then.
 	ReservedTick int64
 	// Shielded is set if the process was placed on a hold with a ReservedTick. It then yields only to a higher
 	// priority or an older reservation.

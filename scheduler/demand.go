@@ -62,7 +62,7 @@ func demandByQueue(v View) map[string][]*party {
 		if fit.processes < min(key.gang, req.processes) {
 			continue
 		}
-		if req.hasExecutors && fit.processes > 0 {
+		if req.hasExecutors && min(req.processes, fit.processes) > 0 {
 			user.executors = append(user.executors, req.profile.Amount(minCores))
 		}
 		wanted := model.Amount{Cores: min(req.cores, fit.cores)}

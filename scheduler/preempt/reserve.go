@@ -100,7 +100,7 @@ func (s *Search) borrowersOf(req *request) []*model.Executor {
 // canPreempt reports whether a reservation with the given priority can count on preempting a process:
 // it has a lower priority or is a borrower, and is not exempt.
 func (s *Search) canPreempt(req *request, priority int, p *jobProcess) bool {
-	if !p.Claimable() || fairshare.Exempt(p.job, p.queue, priority) {
+	if !p.Claimable() || fairshare.Exempt(p.job, p.queue, priority) || !s.trial.Eligible(&req.Demand, p.Executor) {
 		return false
 	}
 	return p.queue.Priority < priority || s.trial.MayRecall(&req.Demand, p.Executor)
@@ -128,8 +128,7 @@ func (s *Search) isStalled(req *request) bool {
 	}
 	priority := s.settings.Queue(req.Tenant.Queue).Priority
 	mayStayForEver := func(p *jobProcess) bool {
-		preemptible := s.canPreempt(req, priority, p) && s.trial.Eligible(&req.Demand, p.Executor)
-		return p.job.Spec.Kind != model.KindBatch && !preemptible
+		return p.job.Spec.Kind != model.KindBatch && !s.canPreempt(req, priority, p)
 	}
 	return s.workersThatWouldFit(req, mayStayForEver) == nil
 }
