@@ -96,10 +96,10 @@ type AlarmView struct {
 const SubjectWorkers = "workers"
 
 // SharedAccountAdvice explains AlarmSharedAccount.
-const SharedAccountAdvice = "all users' work runs under one Unix account, " +
-	"so a job can read the files and credentials " +
-	"of other jobs and kill them, and without worker.run_as also read the worker's keys: " +
-	"run the worker as root with TLS and without worker.shared_account"
+const SharedAccountAdvice = "all users' jobs run under one Unix account, " +
+	"so a job can kill other jobs and read their files and credentials. " +
+	"Unless worker.run_as is set, a job can also read the worker's keys. " +
+	"To separate users, run the worker as root with TLS and without worker.shared_account"
 
 // AlarmKind is the type of an alarm.
 type AlarmKind string

@@ -63,19 +63,22 @@ func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
 	}
 	switch total := a.Spec.Completions; {
 	case j.Failed >= maxUnstarted && j.Failed < total && e.Cause == model.CauseStart && t.startedNowhere(a):
-		reason := fmt.Sprintf("%d indexes failed and none has started; index %s", j.Failed, j.FirstFailure)
+		reason := fmt.Sprintf("%d indexes failed and none could be started; the first was index %s",
+			j.Failed, j.FirstFailure)
 		t.endJob(a, failed(a.ExitCode, reason))
 	case a.Completed+j.Failed < total:
 		t.steer(a)
 	case j.Failed == 0 && total == 1:
 		t.endJob(a, succeeded("the command succeeded"))
 	case j.Failed == 0:
-		t.endJob(a, succeeded(fmt.Sprintf("all %d completions succeeded", total)))
+		t.endJob(a, succeeded(fmt.Sprintf("all %d indexes succeeded", total)))
 	case total == 1:
 		t.endJob(a, failed(a.ExitCode, j.FirstFailure))
+	case j.Failed == 1:
+		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("1 of %d indexes failed; it was index %s", total, j.FirstFailure)))
 	default:
 		listed := j.FailedIndexes[:min(len(j.FailedIndexes), reasonIndexes)]
-		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
+		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("%d of %d indexes failed (indexes %s); the first was index %s",
 			j.Failed, total, model.FormatIndexes(listed, j.Failed), j.FirstFailure)))
 	}
 }

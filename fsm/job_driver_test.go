@@ -625,7 +625,7 @@ func TestDriver_MaxRuntime(t *testing.T) {
 	}
 	over := func(w *world, id model.JobID, state driverstate.State, attempt int, more ...string) {
 		t.Helper()
-		if d := w.driverIs(id, state, attempt); d.ExitCode != 124 || d.Reason != "ran longer than 1m"+strings.Join(more, "") {
+		if d := w.driverIs(id, state, attempt); d.ExitCode != 124 || d.Reason != "the job ran longer than its --max-runtime of 1m"+strings.Join(more, "") {
 			t.Errorf("it is %s with code %d (%q)", driverstate.Of(d), d.ExitCode, d.Reason)
 		}
 		if due := w.v().Due(w.tick); len(due) != 0 {

@@ -381,7 +381,7 @@ func describe(e *model.Executor) string {
 // overtimeReason is that of a job which has reached its maximum run time. The job may have spent that time on retries,
 // so the reason includes the latest failure. finished holds its terminated processes, oldest first.
 func overtimeReason(maxRuntimeMs int64, finished []*model.Executor) string {
-	reason := "ran longer than " + model.FormatMs(maxRuntimeMs)
+	reason := "the job ran longer than its --max-runtime of " + model.FormatMs(maxRuntimeMs)
 	for _, e := range slices.Backward(finished) {
 		if e.Crashed() {
 			return model.TrimReason(reason + "; its last failure was: " + describe(e))

@@ -87,7 +87,7 @@ func TestRetryDelay_TimeoutNamesTheLastFailure(t *testing.T) {
 	j := newBatchRig(t, 1, spec)
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.after(spec.MaxRuntimeMs + 1).must(expireJobs(j.id))
-	j.wantEnd(model.JobFailed, exitTimedOut, "ran longer than 20s; its last failure was: exit code 7")
+	j.wantEnd(model.JobFailed, exitTimedOut, "the job ran longer than its --max-runtime of 20s; its last failure was: exit code 7")
 }
 
 func TestRetryDelay_HoldsBackOnlyTheFailedIndex(t *testing.T) {
@@ -99,7 +99,7 @@ func TestRetryDelay_HoldsBackOnlyTheFailedIndex(t *testing.T) {
 	j.exit(j.start("w1", 1), model.CauseInfra) // a loss uses no retry, and has no delay
 	j.exit(j.start("w1", 1), model.CauseClean)
 	why := explain.New(j.v().At(j.tick), explain.Options{Wall: 1000}).Job(j.app(j.id))
-	if want := "1 of 2 indexes, with the next try in 1m (at 1970-01-01T00:01:01Z)"; !why.Waiting || !strings.Contains(why.Text, want) {
+	if want := "1 of 2 indexes wait to be retried, and the next try is in 1m (at 1970-01-01T00:01:01Z)"; !why.Waiting || !strings.Contains(why.Text, want) {
 		t.Errorf("got %+v, want that it waits and %q", why, want)
 	}
 	j.pausesFor(spec.RetryDelayMs)

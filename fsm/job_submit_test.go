@@ -178,7 +178,7 @@ func TestApp_MaxRuntime(t *testing.T) {
 	}
 	w.must(expireJobs(app, "nonsense"))
 	a := w.app(app)
-	if a.State != model.JobFailed || a.ExitCode != 124 || !strings.Contains(a.Reason, "longer than 1m") {
+	if a.State != model.JobFailed || a.ExitCode != 124 || !strings.Contains(a.Reason, "longer than its --max-runtime of 1m") {
 		t.Errorf("app = %s, code %d, %q; want FAILED, 124 and the limit", a.State, a.ExitCode, a.Reason)
 	}
 	if e := w.executor(app, 0); e.State != model.ExecutorKilling {

@@ -498,7 +498,7 @@ func TestHistory_OwnersWithEqualSharesLoseTheOldestRecord(t *testing.T) {
 	w.wantHistory("", ids[2:]...)
 }
 
-// One user fills every store with the default settings. docs/operators/sizing.md has the result.
+// One user fills every store with the default settings. docs/internals/store-sizes.md has the result.
 func TestCharges_OneUserFillsEveryStore(t *testing.T) { // not parallel: it measures the heap
 	testtier.Nightly(t)
 	w := uncheckedWorld(t).withWorkers(1, 4)

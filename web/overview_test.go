@@ -289,7 +289,7 @@ func TestOverview_FailingScheduleShowsItsReasonOnlyWithReadAccess(t *testing.T) 
 	t.Parallel()
 	s := healthy()
 	s.snap.NamedJobs = []*model.NamedJob{failingNightly("ada")}
-	item := []string{"SCHEDULE_FAILING", "/schedules/ada/nightly", "2 due times in a row had no run"}
+	item := []string{"SCHEDULE_FAILING", "/schedules/ada/nightly", "2 scheduled runs in a row did not start"}
 	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), append(item, "a private reason")...)
 	inOrder(t, pageAs(s, "root", model.RoleOperator, "/"), append(item, "a private reason")...)
 	inOrder(t, pageAs(s, "eve", model.RoleViewer, "/"), append(item, api.Hidden)...)

@@ -53,9 +53,9 @@ func describeTrouble(run api.RunView) string {
 	case state == model.JobFailed || state == model.JobUnknown:
 		return "its last run failed"
 	case hasNoRun && run.DueCount > 1:
-		return fmt.Sprintf("%d due times in a row had no run", run.DueCount)
+		return fmt.Sprintf("%d scheduled runs in a row did not start", run.DueCount)
 	case hasNoRun:
-		return "a due time had no run"
+		return "a scheduled run did not start"
 	}
 	return ""
 }

@@ -37,7 +37,7 @@ type rule struct {
 	executor, driver, program string
 }
 
-// rules lists the specific before the general. docs/users/failures.md has the same table.
+// rules lists the specific before the general. docs/users/troubleshooting.md quotes the commonest causes.
 var rules = []rule{ //nolint:gochecknoglobals // a constant table
 	{
 		pattern: regexp.MustCompile(`Not enough memory to build and broadcast the table|` +
@@ -91,9 +91,9 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		pattern:     regexp.MustCompile(`OutOfMemoryError: unable to create (new )?native thread`),
 		outOfMemory: true,
 		cause:       "a thread cannot be started",
-		executor:    "start fewer, or raise spark.executor.cores",
-		driver:      "start fewer, or raise spark.driver.cores",
-		program:     "start fewer, or raise --cores",
+		executor:    "start fewer threads, or raise spark.executor.cores",
+		driver:      "start fewer threads, or raise spark.driver.cores",
+		program:     "start fewer threads, or raise --cores",
 	},
 	{
 		pattern:  regexp.MustCompile(`\b(_Array|Arrow)?MemoryError(:.*|$)`),
@@ -202,8 +202,9 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		pattern: regexp.MustCompile(`^.*` + temporaryPath + `.*(` + missingFile + `).*|` +
 			`^.*(` + missingFile + `).*` + temporaryPath + `.*`),
 		cause:    "a file in /tmp is missing",
-		executor: "if worker.sandbox hides the host's, send it with --files or use shared storage",
-		program:  "if worker.sandbox hides the host's, send it with --file, or pass its directory as --chdir",
+		executor: "a job may have its own /tmp (worker.sandbox), so send the file with --files or use shared storage",
+		program: "a job may have its own /tmp (worker.sandbox), so send the file with --file, " +
+			"or pass its directory as --chdir",
 	},
 	{
 		pattern:  regexp.MustCompile(`^.*Read-only file system.*`),

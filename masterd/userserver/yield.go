@@ -41,7 +41,7 @@ func (m *Manager) askToYield(v *fsm.View) map[model.JobID]string {
 		return nil
 	}
 	waiter, chosen := y.Next()
-	reason := "it was idle, and yielded to " + string(waiter)
+	reason := "it was idle, and was stopped to make room for " + string(waiter)
 	kills := map[model.JobID]string{}
 	for _, p := range chosen {
 		d, _ := v.Job(p.Driver)

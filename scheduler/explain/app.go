@@ -243,7 +243,7 @@ func (x *Explainer) delayedRetries(a *model.Job) api.WhyReason {
 	left := max(0, a.Batch.NextRetryTick()-x.v.Tick())
 	text := "the job waits for its next try"
 	if a.Spec.Completions > 1 && a.Gang() == nil {
-		text = fmt.Sprintf("the retry delay holds back %d of %d indexes, with the next try",
+		text = fmt.Sprintf("%d of %d indexes wait to be retried, and the next try is",
 			len(a.Batch.Delayed), a.Spec.Completions)
 	}
 	text += " in " + seconds(left) + x.clockTime(left) + x.lastFailure(a)

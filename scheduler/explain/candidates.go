@@ -115,7 +115,7 @@ func (x *Explainer) evaluate(f *fitting, c requester) (room bool, reasons []api.
 		ids := x.named(available)
 		return true, []api.WhyReason{{
 			Code: api.WhyNext, Workers: len(available), WorkerIDs: ids,
-			Text: fmt.Sprintf("capacity is available on %s; the next scheduler pass can use it", x.joinWorkers(ids)),
+			Text: fmt.Sprintf("capacity is available on %s, and the job is about to get it", x.joinWorkers(ids)),
 		}}
 	}
 	if n.gang > 1 {
@@ -214,7 +214,7 @@ func (x *Explainer) exclusions(c requester, at []int, of int) (out []api.WhyReas
 				Text:   fmt.Sprintf("%s is %s", x.workerText(w.ID), w.Exclusions[k]),
 			}
 			if r.LeftMs > 0 {
-				r.Text += "; its next trial is in " + seconds(r.LeftMs)
+				r.Text += "; Hearth tries this worker again in " + seconds(r.LeftMs)
 			}
 			out = append(out, r)
 		}
@@ -237,7 +237,7 @@ func (x *Explainer) excluded(a *model.Job, at []int, of int) api.WhyReason {
 			r.LeftMs = left
 		}
 	}
-	r.Text = fmt.Sprintf("the job is excluded from %s after failures (%s); the next exclusion expires in %s",
+	r.Text = fmt.Sprintf("the job is excluded from %s (%s) because it failed there; it may try again in %s",
 		capable(len(at), of), x.joinWorkers(r.WorkerIDs), seconds(r.LeftMs))
 	if a.Batch != nil { // other applications name the failure with their backoff
 		r.Text += x.lastFailure(a)
@@ -306,10 +306,10 @@ func (x *Explainer) leftOver(n *need, open []int) []api.WhyReason {
 		return nil
 	}
 	r.Workers, r.WorkerIDs = len(at), x.named(at)
-	r.Text = fmt.Sprintf("%s can't be used: %s needs %d", model.Plural(r.Have, "core"), n.subject(), n.cores)
+	r.Text = fmt.Sprintf("%s left over on one worker, but %s needs %d", isAre(int(r.Have), "core"), n.subject(), n.cores)
 	if len(at) > 1 {
-		r.Text = fmt.Sprintf("%s on %d workers can't be used: %s needs %d on one",
-			model.Plural(r.Have, "core"), len(at), n.subject(), n.cores)
+		r.Text = fmt.Sprintf("%d leftover cores are spread over %d workers, but %s needs %d on a single worker",
+			r.Have, len(at), n.subject(), n.cores)
 	}
 	return []api.WhyReason{r}
 }

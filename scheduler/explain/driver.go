@@ -84,11 +84,11 @@ func (x *Explainer) crashes(j *model.Job) []api.WhyReason {
 	what := "failed"
 	switch {
 	case j.IsDriver() && crashing:
-		what = fmt.Sprintf("keeps crashing, last in attempt %d", last.ID)
+		what = fmt.Sprintf("keeps crashing, most recently in attempt %d", last.ID)
 	case j.IsDriver():
 		what = fmt.Sprintf("failed in attempt %d", last.ID)
 	case crashing:
-		what = "is the latest of several that have crashed"
+		what = "is the latest of several executors that have crashed"
 	}
 	reason := x.opt.Reader.Reason(api.OwnershipOf(j), last.Failure())
 	return []api.WhyReason{x.processReason(api.WhyCrashing, last, what+": "+reason)}

@@ -137,7 +137,7 @@ func (x *Explainer) job(j *model.Job) api.Why {
 	switch {
 	case j.State.Terminal():
 		out = finish(out, x.terminated(j))
-		reason := x.opt.Reader.Reason(api.OwnershipOf(j), j.Reason)
+		reason := x.storedReason(j)
 		out.Text = fmt.Sprintf("%s: %s", out.State, cmp.Or(reason, "terminated"))
 		return out
 	case j.ContextStopped:

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/test/enumtest"
 )
 
-const busyBehindB = "BUSY the job is waiting behind b (100 % of cores): it needs 2 cores on one worker, and none is free on the only eligible worker"
+const busyBehindB = "BUSY the job is waiting behind b (100 % of cores): it needs 2 cores on one worker, and none is free on the only worker that could run it"
 
 // contended fills a worker with two executors of ben's application b, for which ann's a waits.
 func (s *state) contended(policy model.SchedulingPolicy) (a, b *model.Job) {
@@ -45,7 +45,7 @@ var cases = []struct {
 			})
 		}
 		return "driver-1", Options{Reader: api.Reader{Role: model.RoleOperator}}
-	}, false, []string{"CRASHING the driver on w1 keeps crashing, last in attempt 3: exit code 3; see `hearth logs driver-1/3`"}},
+	}, false, []string{"CRASHING the driver on w1 keeps crashing, most recently in attempt 3: exit code 3; see `hearth logs driver-1/3`"}},
 	{"driver that has just failed once", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
@@ -124,7 +124,8 @@ var cases = []struct {
 		s.run(b, "w2", 4, model.ExecutorRunning)
 		s.app("a", 1, 1, 1024)
 		return "a", Options{}
-	}, false, []string{"BUSY the job is waiting behind app-1 (100 % of cores): it needs 1 core on one worker, and none is free on 2 of 2 eligible workers"}},
+	}, false, []string{"BUSY the job is waiting behind app-1 (100 % of cores): " +
+		"it needs 1 core on one worker, and none is free on 2 of the 2 workers that could run it"}},
 	{"fragmented and queued", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.run(s.app("b", 1, 3, 1024), "w1", 3, model.ExecutorRunning)
@@ -132,8 +133,8 @@ var cases = []struct {
 		s.app("a", 1, 3, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY the job is waiting behind b (75 % of cores): it needs 3 cores on one worker, and at most 1 core is free on the only eligible worker",
-		"LEFT_OVER 1 core can't be used: each executor needs 3",
+		"BUSY the job is waiting behind b (75 % of cores): it needs 3 cores on one worker, and at most 1 core is free on the only worker that could run it",
+		"LEFT_OVER 1 core is left over on one worker, but each executor needs 3",
 		"AHEAD 1 job is ahead in the queue (c)",
 	}},
 	{"different shortage per worker", func(s *state) (string, Options) {
@@ -147,8 +148,8 @@ var cases = []struct {
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY the job is waiting behind c (100 % of cores): it needs 2 cores on one worker, and none is free on 1 of 2 eligible workers",
-		"BUSY the job is waiting behind b (100 % of memory): it needs 1 GiB on one worker, and none is free on 1 of 2 eligible workers",
+		"BUSY the job is waiting behind c (100 % of cores): it needs 2 cores on one worker, and none is free on 1 of the 2 workers that could run it",
+		"BUSY the job is waiting behind b (100 % of memory): it needs 1 GiB on one worker, and none is free on 1 of the 2 workers that could run it",
 	}},
 	{"another user holds everything under fifo", func(s *state) (string, Options) {
 		s.contended(model.PolicyFIFO)
@@ -161,12 +162,12 @@ var cases = []struct {
 		a, _ := s.contended(model.PolicyFair)
 		a.SubmittedTick = s.tick - 2000
 		return "a", Options{}
-	}, false, []string{busyBehindB, "PREEMPTING preemption starts in 3s, probably with b/1"}},
+	}, false, []string{busyBehindB, "PREEMPTING preemption starts in 3s, and will probably stop b/1"}},
 	{"victim is stopping", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
 		a.Holds, s.executors[1].PreemptTick = []model.Hold{{Worker: "w1", Cores: 2}}, s.tick+4000
 		return "a", Options{}
-	}, false, []string{"PREEMPTING 2 cores are held for it on w1; 1 preempted executor is stopping (b/1) and will exit within 14s"}},
+	}, false, []string{"PREEMPTING 2 cores are held for the job on w1; 1 preempted executor is stopping (b/1) and will exit within 14s"}},
 	{"holder is at its fair share", func(s *state) (string, Options) {
 		s.contended(model.PolicyFair)
 		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 3}}
@@ -179,7 +180,8 @@ var cases = []struct {
 		s.apps[0].Spec.Queue, a.ReservedTick = "heavy", s.tick-2000
 		return "a", Options{}
 	}, false, []string{
-		busyBehindB, "RESERVED the job reserved 2 cores 2s ago; once enough older work has ended, it preempts the executors that started since",
+		busyBehindB,
+		"RESERVED the job reserved 2 cores 2s ago; once enough older jobs have ended, it preempts the executors that started after the reservation",
 		heavyKeepsItsPart,
 	}},
 	{"borrower of a reservation", func(s *state) (string, Options) {
@@ -195,7 +197,7 @@ var cases = []struct {
 		a.Spec.Queue, s.run(a, "w1", 1, model.ExecutorRunning).PlacedTick = "prod", s.tick
 		return "a", Options{}
 	}, false, []string{
-		"WITHHELD free capacity is reserved for g of user ann, and is lent only to work that it can preempt",
+		"WITHHELD free capacity is reserved for g of user ann, which could not take it back from this job",
 		"AHEAD 1 job is ahead in the queue (g)",
 	}},
 	{"holder is protected", func(s *state) (string, Options) {
@@ -207,19 +209,19 @@ var cases = []struct {
 		_, b := s.contended(model.PolicyFair)
 		b.Spec.User = "ann"
 		return "a", Options{}
-	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: user ann does not preempt their own work"}},
+	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: the jobs of user ann preempt each other only for a reservation"}},
 	{"only worker excluded", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.app("a", 1, 1, 1024).Excluded = []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 90_000}}
 		return "a", Options{}
-	}, false, []string{"EXCLUDED the job is excluded from the only eligible worker after failures (w1); the next exclusion expires in 1m30s"}},
+	}, false, []string{"EXCLUDED the job is excluded from the only worker that could run it (w1) because it failed there; it may try again in 1m30s"}},
 	{"workers unavailable", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0).State = model.WorkerDraining
 		s.worker("w2", 4, 8192, 0)
 		s.worker("w3", 4, 8192, 0).Overcommitted = true
 		s.app("a", 1, 1, 1024)
 		return "a", Options{WorkerBlocked: func(id model.WorkerID) bool { return id == "w2" }}
-	}, false, []string{"WORKERS_AWAY 3 of 3 eligible workers are unavailable: 1 DRAINING, 1 overcommitted, 1 unresponsive (w1, w2, w3)"}},
+	}, false, []string{"WORKERS_AWAY 3 of the 3 workers that could run it are unavailable: 1 DRAINING, 1 overcommitted, 1 unresponsive (w1, w2, w3)"}},
 	{"gang does not fit now", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.worker("w2", 4, 8192, 0)
@@ -228,7 +230,7 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"GANG the gang needs 4 executors; there is capacity for 2",
-		"BUSY the job is waiting behind b (50 % of cores): it needs 2 cores on one worker, and none is free on 1 of 2 eligible workers",
+		"BUSY the job is waiting behind b (50 % of cores): it needs 2 cores on one worker, and none is free on 1 of the 2 workers that could run it",
 	}},
 	{"gang partly fits on every worker", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
@@ -245,8 +247,8 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"BUSY the job is waiting behind its own executors (75 % of cores): " +
-			"it needs 3 cores on one worker, and at most 1 core is free on the only eligible worker",
-		"LEFT_OVER 1 core can't be used: each executor needs 3",
+			"it needs 3 cores on one worker, and at most 1 core is free on the only worker that could run it",
+		"LEFT_OVER 1 core is left over on one worker, but each executor needs 3",
 	}},
 	{"backoff and exclusion", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
@@ -256,7 +258,7 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"BACKOFF the job is backing off for 4s after 3 failures within 10m",
-		"EXCLUDED the job is excluded from the only eligible worker after failures (w1); the next exclusion expires in 1m30s",
+		"EXCLUDED the job is excluded from the only worker that could run it (w1) because it failed there; it may try again in 1m30s",
 	}},
 	{"job avoids the worker where it failed", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
@@ -265,7 +267,7 @@ var cases = []struct {
 		a.Batch, a.Excluded = &model.BatchProgress{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
 		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
 		return "a", Options{Reader: api.Reader{Role: model.RoleOperator}}
-	}, false, []string{"EXCLUDED the job is excluded from the only eligible worker after failures (w1); the next exclusion expires in 9s; " +
+	}, false, []string{"EXCLUDED the job is excluded from the only worker that could run it (w1) because it failed there; it may try again in 9s; " +
 		"last failure: executor 0 on w1: could not be started: no such program"}},
 	{"gang never fits", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
@@ -286,7 +288,7 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"CORES_MAX 4 of 5 cores are allocated, limited by the job's core limit",
-		"LEFT_OVER 1 core can't be used: each executor needs 4",
+		"LEFT_OVER the limit leaves only 1 core, but each executor needs 4",
 		"ENDING 4 cores are still used by 1 terminating executor, 1 of them STUCK",
 	}},
 	{"singleton that is still stopping", func(s *state) (string, Options) {
@@ -314,7 +316,7 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"USER_CAP 3 of 4 cores are allocated, limited by user_cores for user ann",
-		"LEFT_OVER 1 core can't be used: each executor needs 2",
+		"LEFT_OVER the limit leaves only 1 core, but each executor needs 2",
 	}},
 	{"queue cap", func(s *state) (string, Options) {
 		s.settings.Queues = []model.Queue{{Name: "batch", Weight: 1, MaxCores: 4}}
@@ -333,14 +335,14 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		"USER_CAP 3 GiB of 4 GiB are allocated, limited by user_memory for user ann",
-		"LEFT_OVER 1 GiB can't be used: each executor needs 2 GiB",
+		"LEFT_OVER the limit leaves only 1 GiB, but each executor needs 2 GiB",
 	}},
 	{"driver larger than its user's limit", func(s *state) (string, Options) {
 		s.settings.Users = []model.UserLimits{{Name: "ben", MaxCores: 2}}
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 4, 512)
 		return "driver-1", Options{}
-	}, true, []string{"USER_CAP the job needs 4 cores per driver; max_cores for user ben is 2"}},
+	}, true, []string{"USER_CAP the job needs 4 cores for its driver; max_cores for user ben is 2"}},
 	{"driver at its queue's memory limit", func(s *state) (string, Options) {
 		s.settings.Queues = []model.Queue{{Name: model.QueueDefault, Weight: 1, MaxMemoryMiB: 512}}
 		s.worker("w1", 8, 8192, 0)
@@ -355,12 +357,12 @@ var cases = []struct {
 		s.sparkDriver("driver-2", "")
 		return "driver-2", Options{}
 	}, false, []string{"DRIVER_HEADROOM another driver would leave no room for Spark executors within the limit of " +
-		"user ben: wait for one to finish, or raise the limit"}},
+		"user ben: wait for a running job to finish, or raise the limit"}},
 	{"placed by next pass", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
-	}, false, []string{"NEXT capacity is available on w1; the next scheduler pass can use it"}},
+	}, false, []string{"NEXT capacity is available on w1, and the job is about to get it"}},
 	{"capacity goes to earlier application", func(s *state) (string, Options) {
 		s.worker("w1", 2, 8192, 0)
 		s.app("b", 1, 2, 1024)
@@ -417,7 +419,7 @@ var cases = []struct {
 		s.sparkDriver("driver-2", "")
 		return "driver-2", Options{}
 	}, false, []string{noHeadroom, "BUSY the job is waiting behind a (50 % of cores), driver-1 (50 % of cores): " +
-		"it needs 1 core on one worker, and none is free on the only eligible worker"}},
+		"it needs 1 core on one worker, and none is free on the only worker that could run it"}},
 	{"no headroom even alone", func(s *state) (string, Options) {
 		s.worker("w1", 1, 8192, 0)
 		s.sparkDriver("driver-1", "")
@@ -435,7 +437,7 @@ var cases = []struct {
 		s.worker("w1", 1, 8192, 0)
 		s.sparkDriver("driver-1", "")
 		return "driver-1", Options{}
-	}, false, []string{"NEXT capacity is available on w1; the next scheduler pass can use it"}},
+	}, false, []string{"NEXT capacity is available on w1, and the job is about to get it"}},
 	{"driver label missing", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 1, 512).Spec.Require = map[string]string{"zone": "a"}
@@ -445,7 +447,7 @@ var cases = []struct {
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 9, 512)
 		return "driver-1", Options{}
-	}, true, []string{"NEVER_FITS the job needs 9 cores per driver; the largest worker offers 8 cores"}},
+	}, true, []string{"NEVER_FITS the job needs 9 cores for its driver; the largest worker offers 8 cores"}},
 	{"driver terminating", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		d := s.driver("driver-1", 1, 512)
@@ -662,5 +664,5 @@ func BenchmarkWaiting(b *testing.B) {
 	}
 }
 
-const heavyKeepsItsPart = "NO_PREEMPTION the job cannot preempt: user ben in queue heavy (has 4 cores, entitled to 3) " +
-	"cannot give up enough without falling behind user ann (has 0 cores, entitled to 1)"
+const heavyKeepsItsPart = "NO_PREEMPTION the job cannot preempt: preemption would leave user ben in queue heavy (has 4 cores, entitled to 3) " +
+	"with less of their fair share than user ann (has 0 cores, entitled to 1)"

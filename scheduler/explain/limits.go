@@ -74,7 +74,7 @@ func (x *Explainer) limitHeadroom(d *model.Job) (out []api.WhyReason) {
 			out = append(out, api.WhyReason{
 				Code: api.WhyDriverHeadroom,
 				Text: "another driver would leave no room for Spark executors within the limit of " + of +
-					": wait for one to finish, or raise the limit",
+					": wait for a running job to finish, or raise the limit",
 			})
 		}
 	}
@@ -95,15 +95,15 @@ func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 		Missing: step - left, Limit: l.most, Never: fixed || step > l.most,
 	}
 	if step > l.most {
-		what := n.quantity(l.resource) + " per " + n.what
+		what := n.request(l.resource)
 		if n.gang > 1 {
 			what = fmt.Sprintf("%s for a gang of %s", quantity(l.resource, step), model.Plural(n.gang, n.what))
 		}
 		r.Text = fmt.Sprintf("the job needs %s; %s is %s", what, l.name, l.number(l.most))
 		return []api.WhyReason{r}
 	}
-	r.Text = fmt.Sprintf("%s of %s are allocated, limited by %s",
-		l.number(l.holds), quantity(l.resource, l.most), l.name)
+	r.Text = fmt.Sprintf("%s of %s%s allocated, limited by %s",
+		l.number(l.holds), quantity(l.resource, l.most), isOrAre(l.most), l.name)
 	if !fixed {
 		r.Holders = x.holdersWithin(l)
 	}
@@ -111,7 +111,7 @@ func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 	if left > 0 && n.gang <= 1 {
 		out = append(out, api.WhyReason{
 			Code: api.WhyLeftOver, Resource: l.resource, Need: step, Have: left, Never: fixed,
-			Text: fmt.Sprintf("%s can't be used: %s needs %s",
+			Text: fmt.Sprintf("the limit leaves only %s, but %s needs %s",
 				quantity(l.resource, left), n.subject(), l.number(step)),
 		})
 	}

@@ -68,7 +68,7 @@ func (b borrower) remark(who, setting string) []api.WhyReason {
 		what = fmt.Sprintf("uses %d MiB of memory, which is %d MiB", peakMiB, b.mib)
 	}
 	text := fmt.Sprintf("%s %s beyond its allocation of %d MiB, "+
-		"and would be killed if its host ran short; %s%s would guarantee it",
+		"and would be killed if its host ran short of memory; %s%s would reserve enough",
 		who, what, b.allocatedMiB, setting, enough)
 	return []api.WhyReason{{
 		Code: api.WhyBorrowedMemory, Resource: api.ResourceMemory, Need: peakMiB, Have: b.allocatedMiB, Text: text,

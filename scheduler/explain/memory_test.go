@@ -31,8 +31,8 @@ func TestOutcome_BorrowedMemory(t *testing.T) {
 		want        string
 	}{
 		"Spark":    {model.KindSpark, 1000, "borrowed 1000 MiB of idle memory beyond its allocation of 1408 MiB"},
-		"its fix":  {model.KindSpark, 1000, "spark.executor.memory=2560m would guarantee it"},
-		"job":      {model.KindBatch, 600, "--memory 2g would guarantee it"},
+		"its fix":  {model.KindSpark, 1000, "spark.executor.memory=2560m would reserve enough"},
+		"job":      {model.KindBatch, 600, "--memory 2g would reserve enough"},
 		"a little": {model.KindSpark, 100, ""},
 	} {
 		s := newState()
@@ -70,7 +70,7 @@ func TestExplain_MemoryOfRunningProcesses(t *testing.T) {
 		want      string
 	}{
 		"batch job": {model.KindBatch, 806, 2, "executor 1 uses 806 MiB of memory, which is 550 MiB beyond its allocation of 256 MiB, " +
-			"and would be killed if its host ran short; --memory 1g would guarantee it"},
+			"and would be killed if its host ran short of memory; --memory 1g would reserve enough"},
 		"service":      {model.KindService, 806, 2, "--memory 1g"},
 		"tasks":        {model.KindTasks, 806, 2, "--memory 1g"},
 		"Spark":        {model.KindSpark, 806, 2, "spark.executor.memory=1g"},

@@ -10,15 +10,15 @@ import (
 func TestDriverObstacles(t *testing.T) {
 	type spec = model.JobSpec
 	for want, change := range map[string]func(*state, *spec){
-		"":                                     func(*state, *spec) {},
-		"needs 16 GiB per driver":              func(_ *state, d *spec) { d.Profile.MemoryMiB = 16384 },
-		"lower spark.executor.cores":           func(_ *state, d *spec) { d.ExecutorProfile.Cores = 8 },
-		"needs 1 gpu per executor":             func(_ *state, d *spec) { d.ExecutorProfile.Resources = map[string]int{"gpu": 1} },
-		"needs Spark 4.1, but":                 func(_ *state, d *spec) { d.Require = labelsOf("4.1") },
-		"the required labels: zone=b":          func(_ *state, d *spec) { d.ExecutorRequire = map[string]string{"zone": "b"} },
-		"default_cores is 1":                   func(s *state, _ *spec) { s.settings.DefaultCores = 1 },
-		"3 cores per driver with one executor": func(s *state, _ *spec) { s.settings.UserCores = 2 },
-		"no workers are registered":            func(s *state, _ *spec) { s.workers = nil },
+		"":                                         func(*state, *spec) {},
+		"needs 16 GiB for its driver":              func(_ *state, d *spec) { d.Profile.MemoryMiB = 16384 },
+		"lower spark.executor.cores":               func(_ *state, d *spec) { d.ExecutorProfile.Cores = 8 },
+		"needs 1 gpu per executor":                 func(_ *state, d *spec) { d.ExecutorProfile.Resources = map[string]int{"gpu": 1} },
+		"needs Spark 4.1, but":                     func(_ *state, d *spec) { d.Require = labelsOf("4.1") },
+		"the required labels: zone=b":              func(_ *state, d *spec) { d.ExecutorRequire = map[string]string{"zone": "b"} },
+		"default_cores is 1":                       func(s *state, _ *spec) { s.settings.DefaultCores = 1 },
+		"3 cores for its driver with one executor": func(s *state, _ *spec) { s.settings.UserCores = 2 },
+		"no workers are registered":                func(s *state, _ *spec) { s.workers = nil },
 		"unavailable: 1 DRAINING (big)": func(s *state, d *spec) {
 			s.worker("big", 4, 65536, 0).State, d.Profile.MemoryMiB = model.WorkerDraining, 16384
 			d.Require = nil

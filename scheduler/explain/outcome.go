@@ -58,11 +58,11 @@ func (x *Explainer) earlierFailure(d *model.Job) []api.WhyReason {
 	if i < 0 || int(d.Finished[i].ID) == d.Attempt {
 		return nil
 	}
-	e, first := d.Finished[i], "failed first"
+	e, first := d.Finished[i], "failed for the first time"
 	if d.Finished[0].ID > 1 {
-		first = "is the first failure still on record"
+		first = "had its earliest failure that is still on record"
 	}
-	what := fmt.Sprintf("%s, in attempt %d of %d, at %s: %s",
+	what := fmt.Sprintf("%s in attempt %d of %d, at %s: %s",
 		first, e.ID, d.Attempt, model.FormatTime(e.EndedWall), e.Reason)
 	return []api.WhyReason{x.processReason(api.WhyFirstFailure, e, what)}
 }
@@ -93,13 +93,13 @@ func (x *Explainer) appFailures(a *model.Job) []api.WhyReason {
 // not repeat what outcome says.
 func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*model.Job) (out []api.WhyReason) {
 	var exits, tasks []*model.Executor
-	first := "failed first"
+	evicted := false
 	for _, a := range apps {
 		if !x.opt.Reader.Sees(api.OwnershipOf(a)) { // it may be in another queue than its driver
 			continue
 		}
 		if a.FinishedCount[model.CauseApp]+a.FinishedCount[model.CauseStart]+a.FinishedCount[model.CauseInfra] > 0 {
-			first = "is the first failure still on record"
+			evicted = true
 		}
 		for _, e := range a.Finished {
 			if failed(e) && !recovered(a, e) {
@@ -115,20 +115,23 @@ func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*m
 		exits = slices.DeleteFunc(exits, lostItsDriver)
 		exits, tasks = slices.Insert(exits, 0, attempt), nil
 	}
-	if attempt != nil && attempt.ID > 1 {
-		first += fmt.Sprintf(" in attempt %d", attempt.ID)
-	}
 	if len(exits) > 0 {
 		e := slices.MinFunc(exits, func(a, b *model.Executor) int { return cmp.Compare(a.StateTick, b.StateTick) })
-		if len(exits) > 1 {
-			first += fmt.Sprintf(", of %d", len(exits))
+		what := "at " + model.FormatTime(e.EndedWall)
+		if attempt != nil && attempt.ID > 1 {
+			what += fmt.Sprintf(", in attempt %d of the job", attempt.ID)
 		}
-		what := fmt.Sprintf("%s, at %s", first, model.FormatTime(e.EndedWall))
+		intro := introduceFirstFailure(exits, evicted)
+		if intro == "" {
+			what = "failed " + what
+		}
 		// A driver repeats the reason of its executor without the exit status.
 		if _, detail, _ := strings.Cut(e.Reason, ": "); !strings.Contains(outcome, cmp.Or(detail, e.Reason)) {
 			what += ": " + e.Reason
 		}
-		out = append(out, x.processReason(api.WhyFirstFailure, e, what))
+		r := x.processReason(api.WhyFirstFailure, e, what)
+		r.Text = intro + r.Text
+		out = append(out, r)
 	}
 	for _, e := range tasks[:min(len(tasks), maxNamed)] {
 		what := "ran a task that failed"
@@ -138,6 +141,22 @@ func (x *Explainer) failures(outcome string, attempt *model.Executor, apps ...*m
 		out = append(out, x.processReason(api.WhyTaskFailed, e, what))
 	}
 	return out
+}
+
+// introduceFirstFailure returns the words before the name of the process that failed first, or "" if no other process
+// has failed. If the driver is among exits, it is exits[0]. evicted means that the records of some failures are gone.
+func introduceFirstFailure(exits []*model.Executor, evicted bool) string {
+	switch {
+	case evicted:
+		return "the earliest failure that is still on record is that of "
+	case len(exits) == 1:
+		return ""
+	case model.IsDriver(exits[0].Job):
+		return fmt.Sprintf("the driver and %s failed; the first was ", model.Plural(len(exits)-1, "executor"))
+	case exits[0].Batch != nil:
+		return fmt.Sprintf("%d executors failed, counting retries; the first was ", len(exits))
+	}
+	return fmt.Sprintf("%d executors failed; the first was ", len(exits))
 }
 
 func failed(e *model.Executor) bool {
@@ -163,12 +182,12 @@ func recovered(a *model.Job, e *model.Executor) bool {
 
 // processReason says what happened to e, where it ran and how to read its logs.
 func (x *Explainer) processReason(code api.WhyCode, e *model.Executor, what string) api.WhyReason {
-	who, where := fmt.Sprintf("executor %d", e.ID), string(e.Worker)
+	who, where := fmt.Sprintf("executor %d", e.ID), x.workerText(e.Worker)
 	if model.IsDriver(e.Job) {
 		who = "the driver"
 	}
-	if w, ok := x.v.Worker(e.Worker); ok && w.Offer.Hostname != "" {
-		where = fmt.Sprintf("%s (%s)", w.Offer.Hostname, cmp.Or(w.Offer.Name, where))
+	if w, ok := x.v.Worker(e.Worker); ok && w.Offer.Hostname != "" && w.Offer.Hostname != where {
+		where += " (host " + w.Offer.Hostname + ")"
 	}
 	text := fmt.Sprintf("%s on %s %s", who, where, what)
 	if e.Cause != model.CauseStart {
@@ -206,7 +225,7 @@ func (x *Explainer) idleCores(id model.JobID) []api.WhyReason {
 	case rec.Cores == 1:
 		remedy = "do more of the work concurrently in each process"
 	}
-	text := fmt.Sprintf("%s left %d %% of up to %d cores idle (%d CPU seconds in %d core-seconds); %s",
+	text := fmt.Sprintf("%s left %d %% of up to %d cores idle (%d of %d allocated CPU seconds were used); %s",
 		who, 100*(coreMs-used.CPUMs)/coreMs, used.PeakCores, used.CPUMs/1000, coreMs/1000, remedy)
 	return []api.WhyReason{{
 		Code: api.WhyIdleCores, Resource: api.ResourceCores, Have: int64(used.PeakCores), Text: text,

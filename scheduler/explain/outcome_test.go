@@ -16,23 +16,24 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 		app               *model.Job
 		executor, attempt *model.Executor
 	}
+	const both = `^the driver and 1 executor failed; the first was `
 	survived := func(j job) { j.executor.Cause, j.executor.ReasonCode = model.CauseKill, model.ReasonTaskFailed }
 	for name, tc := range map[string]struct {
 		change func(job)
 		want   string
 	}{
-		"executor":     {func(job) {}, `^executor 3 on node2 \(w2\) failed first, of 2, at \S+: exit code 52: no heap; see .hearth logs app-1/3.$`},
-		"driver":       {func(j job) { j.executor.StateTick = 20 }, `^the driver on w1 failed first, of 2, at \S+; see`},
-		"lost worker":  {func(j job) { j.executor.Cause, j.workers[0].State = model.CauseInfra, model.WorkerDead }, `^executor 3 on node2`},
-		"drained":      {func(j job) { j.executor.Leaving = true }, `^the driver`},
-		"not repeated": {func(j job) { j.executor.Reason = "exit code 52: bug" }, `^executor 3 .* at \S+; see`},
-		"lost driver":  {func(j job) { j.executor.Reason = "exit code 1: " + diagnose.DriverLost }, `^the driver on w1 failed first, at`},
+		"executor":     {func(job) {}, both + `executor 3 on w2 \(host node2\) at \S+: exit code 52: no heap; see .hearth logs app-1/3.$`},
+		"driver":       {func(j job) { j.executor.StateTick = 20 }, both + `the driver on w1 at \S+; see`},
+		"lost worker":  {func(j job) { j.executor.Cause, j.workers[0].State = model.CauseInfra, model.WorkerDead }, both + `executor 3 .*node2`},
+		"drained":      {func(j job) { j.executor.Leaving = true }, `^the driver on`},
+		"not repeated": {func(j job) { j.executor.Reason = "exit code 52: bug" }, both + `executor 3 .* at \S+; see`},
+		"lost driver":  {func(j job) { j.executor.Reason = "exit code 1: " + diagnose.DriverLost }, `^the driver on w1 failed at`},
 		"supervised": {func(j job) {
 			j.drivers[0].Attempt, j.app.Spec.Attempt, j.attempt.ID = 3, 3, 3
-		}, `^executor 3 .* failed first in attempt 3, of 2`},
+		}, both + `executor 3 .*, in attempt 3 of the job`},
 		"evicted":       {func(j job) { j.app.FinishedCount = map[model.Cause]int{model.CauseApp: 1} }, `still on record`},
 		"harmless task": {survived, `^the driver [^;]*;[^;]*$`},
-		"fatal task":    {func(j job) { survived(j); j.attempt.ReasonCode = model.ReasonTaskFailed }, `^executor 3 on node2 \(w2\) ran a task`},
+		"fatal task":    {func(j job) { survived(j); j.attempt.ReasonCode = model.ReasonTaskFailed }, `^executor 3 on w2 \(host node2\) ran a task`},
 		"client mode": {func(j job) {
 			survived(j)
 			j.drivers, j.app.State, j.app.ExitCode = nil, model.JobFinished, model.ExitUnknown
@@ -41,10 +42,11 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 		"running": {func(j job) { j.drivers = nil; j.run(j.app, "w2", 1, model.ExecutorRunning) }, `executor 3 .*no heap`},
 		"retried index": {func(j job) {
 			j.app.Batch, j.executor.Batch = &model.BatchProgress{Failed: 1, FailedIndexes: []int{1}}, &model.BatchIndex{}
-		}, `^the driver`},
+		}, `^the driver on`},
 	} {
 		s := newState()
-		s.worker("w2", 4, 8192, 0).Offer.Hostname = "node2"
+		w := s.worker("w2", 4, 8192, 0)
+		w.Offer.Name, w.Offer.Hostname = "w2", "node2"
 		a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
 		d.State, d.Attempt, d.Reason = model.JobFailed, 1, "exit code 1: bug"
 		a.State, a.Reason, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.JobFailed, d.Reason, model.KindSpark, d.ID, 1
@@ -63,6 +65,20 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestOutcome_CallsAWorkerByOneName(t *testing.T) {
+	s := newState()
+	w := s.worker("w1", 4, 8192, 0)
+	w.Offer.Name, w.Offer.Hostname = "node1", "node1"
+	d := s.driver("driver-1", 1, 512)
+	d.State, d.Attempt, d.Reason = model.JobFailed, 1, "exit code 1: bug (on worker w1)"
+	d.Finished = []*model.Executor{{Job: d.ID, ID: 1, Worker: "w1", Cause: model.CauseApp, Reason: "exit code 1: bug"}}
+	why := New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(d)
+	got := why.Text + "\n" + join(why.Reasons)
+	if want := "FAILED: exit code 1: bug (on worker node1)\nthe driver on node1 failed at"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -97,7 +113,7 @@ func TestOutcome_NamesTheFirstFailedAttempt(t *testing.T) {
 		d.Finished = append(d.Finished, e)
 	}
 	got := join(New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(d).Reasons)
-	if want := `^the driver on w1 failed first, in attempt 2 of 4, .*hearth logs driver-1/2`; !regexp.MustCompile(want).MatchString(got) {
+	if want := `^the driver on w1 failed for the first time in attempt 2 of 4, .*hearth logs driver-1/2`; !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -132,7 +148,7 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 		x := New(s, Options{Reader: api.Reader{Role: model.RoleOperator}})
 		for _, why := range []api.Why{x.Job(a), x.Job(d)} {
 			got := why.Text + "\n" + join(why.Reasons)
-			oneFirst := strings.Count(got, "first") == 1 && strings.Contains(got, "executor 0 on w1 failed first")
+			oneFirst := strings.Count(got, "first") == 1 && strings.Contains(got, "2 executors failed; the first was executor 0 on w1")
 			if !oneFirst || !strings.Contains(got, "out of heap memory; "+tc.want) {
 				t.Errorf("%s: got %q, want executor 0 as the only first failure, and %q", why.ID, got, tc.want)
 			}
@@ -152,7 +168,7 @@ func TestOutcome_IdleCores(t *testing.T) {
 		change func(*model.HistoryRecord)
 		want   string
 	}{
-		"Spark":        {func(*model.HistoryRecord) {}, "left 90 % of up to 8 cores idle (80 CPU seconds in 800 core-seconds); lower spark.cores.max"},
+		"Spark":        {func(*model.HistoryRecord) {}, "left 90 % of up to 8 cores idle (80 of 800 allocated CPU seconds were used); lower spark.cores.max"},
 		"one executor": {func(r *model.HistoryRecord) { r.Footprint.PeakExecutors = 1 }, "lower spark.executor.cores"},
 		"job":          {func(r *model.HistoryRecord) { r.Kind = model.KindBatch }, "lower --cores"},
 		"half used":    {func(r *model.HistoryRecord) { r.Footprint.CPUMs = 400_000 }, ""},
@@ -180,7 +196,8 @@ func TestOutcome_IdleCores(t *testing.T) {
 
 func TestOutcome_NamesStrandedOutput(t *testing.T) {
 	s := newState()
-	s.worker("w2", 4, 8192, 0).Offer.Hostname = "node2"
+	w := s.worker("w2", 4, 8192, 0)
+	w.Offer.Name, w.Offer.Hostname = "w2", "node2"
 	a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
 	a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt, d.Attempt, d.Worker = model.KindSpark, d.ID, 1, 1, "w1"
 	reason := "exit code 0; it " + diagnose.Stranded("/tmp/out").String()
@@ -188,7 +205,7 @@ func TestOutcome_NamesStrandedOutput(t *testing.T) {
 		a.Finished = append(a.Finished, &model.Executor{Job: a.ID, ID: id, Worker: "w2", Cause: model.CauseClean, Reason: reason})
 	}
 	s.run(a, "w2", 1, model.ExecutorRunning)
-	const stranded = `executor 0 on node2 \(w2\) wrote output that its driver cannot see; [^;]*: /tmp/out; see [^;]*`
+	const stranded = `executor 0 on w2 \(host node2\) wrote output that its driver cannot see; [^;]*: /tmp/out; see [^;]*`
 	want := func(role model.Role, forApp, forDriver string) {
 		t.Helper()
 		x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
@@ -203,8 +220,8 @@ func TestOutcome_NamesStrandedOutput(t *testing.T) {
 	d.State = model.JobRunning
 	want(model.RoleOperator, stranded+"$", stranded+"$")
 	a.State, d.State = model.JobFinished, model.JobFinished
-	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; other workers have yet to report")
-	want(model.RoleSubmitter, "^$", "^other workers have yet to report")
+	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; 1 executor is still stopping on other workers")
+	want(model.RoleSubmitter, "^$", "^1 executor is still stopping on other workers")
 }
 
 func TestCrashes_ExplainsAServiceWhetherItRunsOrWaits(t *testing.T) {

@@ -76,7 +76,7 @@ func (x *Explainer) onePerHost(e *model.Executor) string {
 	text := fmt.Sprintf("executors on a host share its ports, so set spark.executor.cores=%d for one executor per host",
 		cores)
 	if cores > largest/2+1 {
-		text += fmt.Sprintf(" (%d also does, and leaves cores for drivers)", largest/2+1)
+		text += fmt.Sprintf(" (or %d, to leave some cores for drivers)", largest/2+1)
 	}
 	return text + ", or use port 0"
 }

@@ -11,7 +11,7 @@ import (
 
 func TestPortInUse_NamesPortAndCoresInEveryState(t *testing.T) {
 	const want = "executor 1 on w1 and 1 more failed because port 9405 was in use; executors on a host share its ports, " +
-		"so set spark.executor.cores=8 for one executor per host (5 also does"
+		"so set spark.executor.cores=8 for one executor per host (or 5, to leave"
 	for _, state := range []model.JobState{model.JobRunning, model.JobFinished, model.JobFailed} {
 		s := newState()
 		s.worker("w1", 8, 8192, 0)

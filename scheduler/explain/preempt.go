@@ -39,7 +39,7 @@ func (x *Explainer) stopping(holds []model.Hold) []api.WhyReason {
 			return true
 		})
 	}
-	r.Text = fmt.Sprintf("%s held for it on %s", isAre(int(r.Have), "core"), x.joinWorkers(r.WorkerIDs))
+	r.Text = fmt.Sprintf("%s held for the job on %s", isAre(int(r.Have), "core"), x.joinWorkers(r.WorkerIDs))
 	if len(victims) > 0 {
 		r.Text += fmt.Sprintf("; %s stopping (%s)", isAre(len(victims), "preempted executor"), textVictims(victims))
 	}
@@ -104,12 +104,12 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 		return append(x.reserved(d), no("the job cannot preempt: "+x.obstacles(d, holders))...)
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
-	r.Text = "preemption is due"
+	r.Text = "preemption is about to make room for the job"
 	if r.LeftMs > 0 {
 		r.Text = "preemption starts in " + seconds(r.LeftMs)
 	}
 	if len(p.victims) > 0 {
-		r.Text += ", probably with " + textVictims(p.victims)
+		r.Text += ", and will probably stop " + textVictims(p.victims)
 	}
 	return []api.WhyReason{r}
 }
@@ -147,14 +147,14 @@ func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.JobID) string
 func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 	a, ok := x.v.Job(holder)
 	if !ok || a.IsDriver() {
-		return "drivers yield only to a higher priority"
+		return "a driver is preempted only for a queue with a higher priority"
 	}
 	t, q := d.Tenant, x.settings.Queue(a.Spec.QueueName())
 	switch {
 	case len(a.Live) == 0:
 		return fmt.Sprintf("%s is already stopping", a.ID)
 	case a.Tenant() == t:
-		return fmt.Sprintf("user %s does not preempt their own work", t.User)
+		return fmt.Sprintf("the jobs of user %s preempt each other only for a reservation", t.User)
 	case q.Protected:
 		return fmt.Sprintf("queue %s is not preemptible", q.Name)
 	case q.Priority > x.settings.Queue(t.Queue).Priority:
@@ -165,7 +165,7 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 	if protection := x.protection(d, a); protection != fairshare.Unprotected {
 		return fmt.Sprintf("%s is spared because it %s", a.ID, protection)
 	}
-	return fmt.Sprintf("%s cannot give up enough without falling behind %s",
+	return fmt.Sprintf("preemption would leave %s with less of their fair share than %s",
 		x.standing(a.Tenant(), t), x.standing(t, t))
 }
 

@@ -149,7 +149,7 @@ func (x *Explainer) next(id model.JobID, ahead, room []api.WhyReason) []api.WhyR
 		return append([]api.WhyReason{{
 			Code: api.WhyWithheld, Holders: []api.WhyHolder{h},
 			Text: fmt.Sprintf(
-				"free capacity is reserved for %s of user %s, and is lent only to work that it can preempt",
+				"free capacity is reserved for %s of user %s, which could not take it back from this job",
 				h.ID, h.User),
 		}}, ahead...)
 	}

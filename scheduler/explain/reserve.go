@@ -34,7 +34,7 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 	if d.ReservedTick == 0 {
 		return nil
 	}
-	condition := "enough older work has ended"
+	condition := "enough older jobs have ended"
 	otherQueueRuns := slices.ContainsFunc(x.settings.QueueNames(), func(queue string) bool {
 		return queue != d.Tenant.Queue && x.v.Allocated(model.QueueScope(queue)).Cores > 0
 	})
@@ -43,7 +43,8 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 	}
 	return []api.WhyReason{{
 		Code: api.WhyReserved, Resource: api.ResourceCores, Need: int64(d.MinClaim().Cores),
-		Text: fmt.Sprintf("the job reserved %s %s ago; once %s, it preempts the executors that started since",
+		Text: fmt.Sprintf(
+			"the job reserved %s %s ago; once %s, it preempts the executors that started after the reservation",
 			model.Plural(d.MinClaim().Cores, "core"), seconds(x.v.Tick()-d.ReservedTick), condition),
 	}}
 }

@@ -98,7 +98,7 @@ func sparkFix(n *need, resource string) string {
 	case resource == "":
 		return fmt.Sprintf(": lower spark.%[1]s.cores or spark.%[1]s.memory", n.what)
 	case resource == api.ResourceMemory && n.overhead.MiB() > 0:
-		return fmt.Sprintf(": lower spark.%s.memory or another part of the sum", n.what)
+		return fmt.Sprintf(": lower spark.%s.memory or the overhead that is added to it", n.what)
 	case resource == api.ResourceCores, resource == api.ResourceMemory:
 		return fmt.Sprintf(": lower spark.%s.%s", n.what, noun(resource))
 	}

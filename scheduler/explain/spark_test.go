@@ -60,7 +60,7 @@ var sparkCases = []struct {
 		a.Profiles[0] = model.Profile{MemoryMiB: 512}.WithOverhead(model.Overhead{BaseMiB: 4096, PySparkMiB: 4096})
 	}, true, []string{
 		"never NEVER_FITS the job needs 8.5 GiB (512m heap + 4g memoryOverhead + 4g pyspark.memory) per executor; " +
-			"the largest worker with a matching Spark offers 8 GiB: lower spark.executor.memory or another part of the sum",
+			"the largest worker with a matching Spark offers 8 GiB: lower spark.executor.memory or the overhead that is added to it",
 	}},
 	{"resource profile too large", func(_ *state, a *model.Job) {
 		a.Profiles[1], a.Targets = model.Profile{Cores: 8, MemoryMiB: 1024}, map[int]int{1: 1}
@@ -141,7 +141,7 @@ func TestExplain_SparkDriverTooLarge(t *testing.T) {
 	t.Parallel()
 	s, _ := sparkState()
 	s.driver("driver-1", 1, 16384).Spec.SparkSubmit = true
-	want := "the job needs 16 GiB per driver; the largest worker offers 8 GiB: lower spark.driver.memory"
+	want := "the job needs 16 GiB for its driver; the largest worker offers 8 GiB: lower spark.driver.memory"
 	if got := explain(t, s, "driver-1", Options{}).Text; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

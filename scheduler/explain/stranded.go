@@ -42,6 +42,7 @@ func (x *Explainer) endingExecutors(d *model.Job, apps []*model.Job) []api.WhyRe
 	if n == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("other workers have yet to report the exits of its executors (%d), and any stranded output", n)
+	text := fmt.Sprintf("%s still stopping on other workers, so this explanation may be incomplete",
+		isAre(n, "executor"))
 	return []api.WhyReason{{Code: api.WhyEnding, Have: int64(n), Text: text}}
 }

@@ -1,9 +1,9 @@
 package explain
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -35,9 +35,9 @@ func size(mib int64) string {
 // capable formats a count of eligible workers.
 func capable(n, of int) string {
 	if of == 1 {
-		return "the only eligible worker"
+		return "the only worker that could run it"
 	}
-	return fmt.Sprintf("%d of %d eligible workers", n, of)
+	return fmt.Sprintf("%d of the %d workers that could run it", n, of)
 }
 
 // noneHas begins a sentence about what no worker has.
@@ -53,15 +53,25 @@ func (x *Explainer) textEnd(e *model.Executor) string {
 	return fmt.Sprintf("executor %d on %s: %s", e.ID, x.workerText(e.Worker), e.Failure())
 }
 
-// workerText returns the name that the operator gave a worker, or else its ID.
+// workerText returns the name that the operator gave a worker, or else its host name or its ID.
 func (x *Explainer) workerText(id model.WorkerID) string {
-	i, ok := slices.BinarySearchFunc(x.workers, id, func(w worker, id model.WorkerID) int {
-		return cmp.Compare(w.rec.ID, id)
-	})
-	if ok && x.workers[i].rec.Offer.Name != "" {
-		return x.workers[i].rec.Offer.Name
+	if w, ok := x.v.Worker(id); ok && w.Offer.DisplayName() != "" {
+		return w.Offer.DisplayName()
 	}
 	return string(id)
+}
+
+const onWorker = "on worker "
+
+var workerInReason = regexp.MustCompile(onWorker + `[\w-]+`)
+
+// storedReason returns the reason in a job's record, if the reader may see it. The record refers to a worker by its ID,
+// which this replaces with the name that the rest of an explanation uses.
+func (x *Explainer) storedReason(j *model.Job) string {
+	reason := x.opt.Reader.Reason(api.OwnershipOf(j), j.Reason)
+	return workerInReason.ReplaceAllStringFunc(reason, func(match string) string {
+		return onWorker + x.workerText(model.WorkerID(strings.TrimPrefix(match, onWorker)))
+	})
 }
 
 func (x *Explainer) joinWorkers(ids []model.WorkerID) string {
@@ -92,6 +102,14 @@ func (n *need) quantity(resource string) string {
 	return text
 }
 
+// request formats what one process needs, as in "4 cores per executor".
+func (n *need) request(resource string) string {
+	if n.what == "executor" {
+		return n.quantity(resource) + " per executor"
+	}
+	return n.quantity(resource) + " for its " + n.what
+}
+
 // subject names the process that has the need, as in "each executor needs 4".
 func (n *need) subject() string {
 	if n.what == "executor" {
@@ -102,10 +120,10 @@ func (n *need) subject() string {
 
 func textTooLarge(n *need, which, resource string, most int64) string {
 	if most == 0 && resource != api.ResourceMemory {
-		return fmt.Sprintf("the job needs %s per %s; no worker%s offers any", n.quantity(resource), n.what, which)
+		return fmt.Sprintf("the job needs %s; no worker%s offers any", n.request(resource), which)
 	}
-	return fmt.Sprintf("the job needs %s per %s; the largest worker%s offers %s",
-		n.quantity(resource), n.what, which, quantity(resource, most))
+	return fmt.Sprintf("the job needs %s; the largest worker%s offers %s",
+		n.request(resource), which, quantity(resource, most))
 }
 
 // textNeed lists a need: "4 cores, 16 GiB, 2 gpu".

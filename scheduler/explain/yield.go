@@ -36,14 +36,31 @@ func (x *Explainer) withYield(id model.JobID, reasons []api.WhyReason) []api.Why
 		names = append(names, model.Plural(more, "other"))
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: chosen[0].LeftMs}
-	when := "now"
+	when := "now to make room for the job"
 	if r.LeftMs > 0 {
-		when = "in " + seconds(r.LeftMs) + ", unless used again"
+		when = "in " + seconds(r.LeftMs) + " to make room for the job, unless used again"
 	}
-	r.Text = "idle " + joinIDs(names) + " will yield " + when
+	r.Text = "idle " + joinIDs(names) + " will be stopped " + when
+	if r.LeftMs > 0 && x.hasExecutors(chosen[0].Process.Job) {
+		r.Text = "the job may start as soon as Spark releases a notebook's idle executors, " +
+			"usually within a minute or two; otherwise, " + r.Text
+	}
 	others := slices.DeleteFunc(slices.Clone(reasons), func(r api.WhyReason) bool {
 		return r.Code == api.WhyNoPreemption
 	})
 	// It comes first, because the summary may be cut short.
 	return append([]api.WhyReason{r}, others...)
+}
+
+// hasExecutors reports whether id is a driver whose applications have a live executor.
+func (x *Explainer) hasExecutors(id model.JobID) (found bool) {
+	if !model.IsDriver(id) {
+		return false
+	}
+	x.v.DriverApps(id, func(a *model.Job) bool {
+		_, live := totals(a)
+		found = live > 0
+		return !found
+	})
+	return found
 }

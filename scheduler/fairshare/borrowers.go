@@ -36,12 +36,12 @@ type Restraint string
 // The restraints.
 const (
 	Unrestrained Restraint = ""
-	userHasBatch Restraint = "its user's older batch jobs have at most half of the fair level"
-	userAtLevel  Restraint = "its user's older work is below the fair level (or it has waited for 30 minutes)"
-	queueAtLevel Restraint = "its queue's older work is below the fair level (or it has waited for 30 minutes)"
-	userShielded Restraint = "its user's other work that has preempted borrowers has ended"
+	userHasBatch Restraint = "its user's older batch jobs use at most half of a fair share"
+	userAtLevel  Restraint = "its user's older jobs use less than a fair share (or it has waited for 30 minutes)"
+	queueAtLevel Restraint = "its queue's older jobs use less than a fair share (or it has waited for 30 minutes)"
+	userShielded Restraint = "its user's other jobs that started through a reservation have ended"
 	// Overdue reservations take turns, or many users would outweigh a weight.
-	queueShielded Restraint = "its queue's other work that has preempted borrowers has ended"
+	queueShielded Restraint = "its queue's other jobs that started through a reservation have ended"
 )
 
 // Restrain returns what keeps the reservation of d from preempting borrowers in its own queue, or in others. No request

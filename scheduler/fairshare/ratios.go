@@ -76,7 +76,7 @@ type Protection string
 // The protections.
 const (
 	Unprotected  Protection = ""
-	shielded     Protection = "has started by preempting borrowers"
+	shielded     Protection = "had to wait for a reservation itself"
 	batchGang    Protection = "is a gang whose members would all lose their work"
 	lastExecutor Protection = "has its user's last executor"
 	largeBatch   Protection = "would lose more than half of its user's running work"

@@ -188,7 +188,7 @@ func TestReservation_SharesDoNotUndoItsClaim(t *testing.T) {
 	cys := s.must(fromUser("cy", submitJob(inZone(batchSpec(1, 1), "a")))).Job
 	s.expect(30, "ben", 10)
 	why := explain.New(s.v().At(s.tick), explain.Options{}).Job(s.job(cys))
-	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "has started by preempting borrowers") {
+	if text := fmt.Sprint(why.Reasons); !strings.Contains(text, "had to wait for a reservation itself") {
 		t.Errorf("Cy waits for %s, want Ben's reservation as the obstacle", text)
 	}
 }

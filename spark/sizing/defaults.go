@@ -140,7 +140,7 @@ func (d Defaults) Describe(size Size) string {
 	number := ""
 	if d.Dynamic {
 		chosen = append(chosen, DynamicProperty)
-		number = ", and come and go with the work"
+		number = ", and are added and removed as needed"
 	}
 	if len(chosen) == 0 {
 		return ""

@@ -206,7 +206,7 @@ func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
 			t.Errorf("kill without a token or key: got %v, want a rejection", got)
 		}
 		time.Sleep(5 * time.Second)
-		for id, want := range map[string]string{public: api.Hidden, whole: "ran longer than 1s"} {
+		for id, want := range map[string]string{public: api.Hidden, whole: "the job ran longer than its --max-runtime of 1s"} {
 			if got := askOverRPC(t, c, c.Master(0), sparktest.RequestDriverStatus(id)); got["state"] != "FAILED" || got["exception"] != want {
 				t.Errorf("status of %s: got %v, want FAILED with %q", id, got, want)
 			}

@@ -161,7 +161,7 @@ func TestSimSparkHistory_WaitsServesAndYields(t *testing.T) {
 		r.set("policy=fair")
 		r.c.Submit(testcluster.Sleepers("next", 2))
 		time.Sleep(5 * time.Second)
-		if d, _ := r.c.View().Job(id); !d.State.Terminal() || !strings.Contains(d.Reason, "yielded") {
+		if d, _ := r.c.View().Job(id); !d.State.Terminal() || !strings.Contains(d.Reason, "stopped to make room") {
 			t.Errorf("the idle server is %s (%s), want it to have yielded", driverstate.Of(d), d.Reason)
 		}
 		list, err := r.c.Client().Jobs(t.Context(), api.JobsRequest{All: true})

@@ -152,7 +152,7 @@ func (r *yieldRig) wantYielded(waiter model.JobID, want ...int) {
 	var got []int
 	for i, s := range r.servers {
 		if d, _ := r.c.View().Job(s.id); driverstate.Of(d) != driverstate.Running {
-			if got = append(got, i); !strings.Contains(d.Reason, "it was idle, and yielded to "+string(waiter)) {
+			if got = append(got, i); !strings.Contains(d.Reason, "it was idle, and was stopped to make room for "+string(waiter)) {
 				r.t.Errorf("server %d: got the reason %q, want one that names %s", i, d.Reason, waiter)
 			}
 		}
@@ -218,7 +218,7 @@ func TestSimSparkYield_ChoosesServers(t *testing.T) {
 func TestSimSparkYield_SessionKeepsIdleTimeAcrossFailover(t *testing.T) {
 	withYieldRig(t, []serverUse{runsQuery, openSession}, func(_ *testing.T, r *yieldRig) {
 		app, s := r.submit(2), r.servers[1]
-		r.wantWhy(app, "idle Spark Connect server "+string(s.id)+" will yield in 2")
+		r.wantWhy(app, "idle Spark Connect server "+string(s.id)+" will be stopped in 2")
 		time.Sleep(10 * time.Second)
 		newLeader(r.c)
 		time.Sleep(time.Until(s.since.Add(yieldAfter - 6*time.Second)))
@@ -273,7 +273,7 @@ func TestSimSparkYield_LastExecutorGoesBeforeServer(t *testing.T) {
 				cached := r.c.Running(holder.app, 1, 5*time.Second)[0]
 				request(holder, 0)
 				request(next, 1)
-				r.wantWhy(next.id, "idle executor "+cached.String()+" will yield")
+				r.wantWhy(next.id, "idle executor "+cached.String()+" will be stopped")
 				r.c.Running(next.app, 1, yieldAfter)
 				r.wantYielded(next.app)
 			})
@@ -344,5 +344,14 @@ func TestSimSparkConnect_KeepsAServerThatStartsForAnotherNotebook(t *testing.T) 
 		if _, err := start("second"); !errors.Is(err, model.ErrConflict) {
 			t.Errorf("got %v, want a conflict", err)
 		}
+	})
+}
+
+func TestSimSparkYield_WhySaysThatExecutorsMayGoSooner(t *testing.T) {
+	withYieldRig(t, []serverUse{openSession, runsQuery, runsQuery}, func(_ *testing.T, r *yieldRig) {
+		holder := r.servers[0]
+		holder.spark.askMaster(sparktest.RequestExecutors(string(holder.app), message.Target{Total: 1}))
+		r.c.Running(holder.app, 1, 5*time.Second)
+		r.wantWhy(r.submit(1), "the job may start as soon as Spark releases a notebook's idle executors")
 	})
 }

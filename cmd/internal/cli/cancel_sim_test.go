@@ -64,6 +64,21 @@ func TestSimSubmit_KillOnInterrupt(t *testing.T) {
 	})
 }
 
+func TestSimLogs_InterruptedFollowReportsNoError(t *testing.T) {
+	withOneWorker(t, func(t *testing.T, s *simCLI) {
+		app := string(s.c.Submit(testcluster.Sleepers("etl", 1)))
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(5*time.Second, interrupt)
+		var out strings.Builder
+		streams := s.s
+		streams.Out, streams.Err = &out, &out
+		code := execute(ctx, []string{"logs", "--follow", "--masters", s.addr, app}, streams)
+		if code != cmdutil.ExitKilled || strings.Contains(out.String(), "hearth:") {
+			t.Errorf("got exit code %d, want 130 and no error:\n%s", code, &out)
+		}
+	})
+}
+
 // --timeout covers the whole job, so it must not also be how long an interrupted command lingers.
 func TestSimSubmit_KillOnInterruptGivesUpWithoutMasters(t *testing.T) {
 	withOneWorker(t, func(t *testing.T, s *simCLI) {

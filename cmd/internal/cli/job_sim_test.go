@@ -199,7 +199,7 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 			}
 			s.want("wait --timeout 1s "+string(first), cmdutil.ExitTimeout)
 		}
-		s.want("why -o wide "+string(first), 0, "keeps crashing, last in attempt 4")
+		s.want("why -o wide "+string(first), 0, "keeps crashing, most recently in attempt 4")
 		s.want("job list", 0, " CRASHING ")
 		s.match("job list --state crashing --all", 0, `\A.*\n`+string(driver)+` .* CRASHING .*\n\z`)
 		if rows := runJSON[api.JobsResponse](s, "job", "list", "--all").Jobs; len(rows) != 1 || rows[0].Terminal {

@@ -122,7 +122,7 @@ func TestSimSchedule_WarnsAtSubmission(t *testing.T) {
 		s.match(submit+"--memory 1t -- true", 0, blocked+"the largest worker offers 4 GiB")
 		s.match("schedule list -o wide", 0, "^n .*the largest worker offers 4 GiB")
 		s.match("status -o wide", 0, "SCHEDULE_FAILING .*its next run cannot start")
-		s.match("submit --deploy-mode cluster --name n --schedule @daily --cores 5 -- true", 0, blocked+"5 cores per driver")
+		s.match("submit --deploy-mode cluster --name n --schedule @daily --cores 5 -- true", 0, blocked+"5 cores for its driver")
 		s.match(submit+"--require zone=b -- true", 0, blocked+"zone=b")
 		s.match(submit+"--executors 3 --min-executors 3 --cores 2 -- true", 0, blocked+"gang needs 3")
 		s.match(submit+"--max-runtime 23h59m55s -- true", 0, "warning: a run that hangs .* kill grace of 10s")

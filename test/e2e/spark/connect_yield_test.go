@@ -43,7 +43,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		cat := s.StartConnectClient(t, url+"/;user_id=cat")
 		cat.Eval(t, `query = spark.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="1000 days").start()`)
 		wantServers("bob cat")
-		if out := whyText(t, c, servers["ann"]); !strings.Contains(out, "it was idle, and yielded to "+servers["cat"]) {
+		if out := whyText(t, c, servers["ann"]); !strings.Contains(out, "it was idle, and was stopped to make room for "+servers["cat"]) {
 			t.Errorf("Ann's server does not say why it stopped:\n%s", out)
 		}
 
@@ -58,7 +58,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		wantServers("cat")
 		cat.Eval(t, "query.stop()")
 		e2e.Eventually(t, e2e.SparkWithin, "the job learns what will yield", func() string {
-			if out := whyText(t, c, job); !strings.Contains(out, "will yield in") {
+			if out := whyText(t, c, job); !strings.Contains(out, "will be stopped in") {
 				return "got " + out
 			}
 			return ""

@@ -106,7 +106,7 @@ func TestSparkTools_XGBoost(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		env, command := sparkSubmitWithFile(t, clusterOf(t, s, 4), s) // two executors of two cores
 		job := e2e.StartLogged(t, "train.py", append(env, "PYSPARK_PYTHON="+python), append(command, e2e.SparkTestdata(t, "train.py"))...)
-		wantMatches(t, job.Succeed(t), "correct predictions: 300", "come and go with the work")
+		wantMatches(t, job.Succeed(t), "correct predictions: 300", "are added and removed as needed")
 	})
 }
 

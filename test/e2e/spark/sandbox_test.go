@@ -49,7 +49,7 @@ func writeToTmp(t *testing.T, s e2e.SparkInstall) {
 	wantMatches(t, next.WantCode(t, 0).Stdout, `^10\n$`)
 
 	got = submit(r.hosts[1], program, "/tmp/stranded")
-	wantMatches(t, got, `warning: executor 0 on host2 .* wrote output that its driver cannot see; .*: /tmp/stranded;`)
+	wantMatches(t, got, `warning: executor 0 on (\S+ \(host )?host2\)? wrote output that its driver cannot see; .*: /tmp/stranded;`)
 
 	client := r.spark()
 	client.Wrapper = host.as(account)

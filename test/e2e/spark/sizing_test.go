@@ -52,7 +52,7 @@ func TestSparkAllocation_DefaultRunsBarriersAndKeepsState(t *testing.T) {
 			"-c", "spark.ui.enabled=false", e2e.SparkTestdata(t, "elastic.py"), t.TempDir())
 		job.Succeed(t)
 		for _, want := range []string{
-			"hearth: executors get 4 cores and a heap of 11200m, and come and go with the work",
+			"hearth: executors get 4 cores and a heap of 11200m, and are added and removed as needed",
 			// The installation's heap wins, and gets two cores. Each pool follows its own process's request.
 			fmt.Sprintf("small job: 1 executor of 2 cores; pools of [%d, %d] MiB", poolMiB(1024), poolMiB(2048)),
 			"barrier: 3 tasks",

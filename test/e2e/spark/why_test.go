@@ -58,7 +58,7 @@ func wantWhy(t *testing.T, c *e2e.Cluster, id, pattern string) string {
 	c.AwaitIdle(t)
 	out := whyText(t, c, id)
 	t.Log(out)
-	for _, want := range []string{pattern, `executor 0 on \S+ \(worker-1\)`} {
+	for _, want := range []string{pattern, `executor 0 on worker-1 \(host \S+\)`} {
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("hearth why does not match %q", want)
 		}

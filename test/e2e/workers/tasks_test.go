@@ -97,7 +97,7 @@ func TestSubmit_JobThatKillsItsAncestors(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
 	r := c.Run(t, "submit", "--follow", "--completions", "40", "--retries", "0", "--", "sh", "-c",
 		"case $HEARTH_JOB_INDEX in 7|27) kill -9 $PPID; sleep 60;; esac; echo done").WantCode(t, 137)
-	if n := strings.Count(r.Stdout, "done\n"); n != 38 || !strings.Contains(r.Stderr, "2 of 40 indexes failed (7,27)") {
+	if n := strings.Count(r.Stdout, "done\n"); n != 38 || !strings.Contains(r.Stderr, "2 of 40 indexes failed (indexes 7,27)") {
 		t.Errorf("want only indexes 7 and 27 to fail, got %d results and: %s", n, r.Stderr)
 	}
 

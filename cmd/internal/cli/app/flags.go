@@ -53,13 +53,13 @@ func (f *workFlags) bind(cmd *cobra.Command, retriesDefault string) {
 	f.python.bind(fs)
 	f.recurring.bind(cmd)
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver whenever it fails or its worker is lost")
-	fs.IntVar(&f.retries, "retries", 0, "times to run again after a failure (default: "+retriesDefault+")")
+	fs.IntVar(&f.retries, "retries", 0, "how many times to run a failed job again (default: "+retriesDefault+")")
 	cmdutil.DurationVar(fs, &f.retryDelay, "retry-delay", 0,
 		"time between a failure and the next try (default with --schedule: 30s, doubling up to 5m)")
 	cmdutil.DurationVar(fs, &f.maxRuntime, "max-runtime", 0,
-		"fail the job this long after submission (default: no limit)")
+		"stop and fail the job if it has not ended this long after its submission (default: no limit)")
 	cmdutil.DurationVar(fs, &f.killGrace, "kill-grace", 0,
-		"time between SIGTERM and SIGKILL (default: the setting kill_grace)")
+		"time between SIGTERM and SIGKILL when the job is stopped (default: the cluster's kill_grace)")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
 }
 
@@ -71,7 +71,7 @@ func (f *workFlags) bindWaiting(cmd *cobra.Command) {
 	fs.Lookup("timeout").DefValue = "no limit"
 	fs.BoolVar(&f.wait, "wait", false, "wait until the job terminates and exit with its exit code")
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
-	fs.BoolVarP(&f.detach, "detach", "d", false, "return without waiting for placement")
+	fs.BoolVarP(&f.detach, "detach", "d", false, "return immediately, even if the job has to wait for a worker")
 	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the job if this command gets SIGINT or SIGTERM")
 }
 
@@ -99,12 +99,12 @@ func addSecrets(props map[string]string, flags []string) error {
 	return wrapFlag("--secret", err)
 }
 
-const disconnectUsage = "policy if a worker loses the leader: " +
-	"keep (continue, except with --supervise, --replace or --schedule on a host that is cut off) " +
-	"or singleton (stop before a replacement starts)"
+const disconnectUsage = "what a worker does with the job's processes when it cannot reach the leader: " +
+	"singleton stops them, so that two copies never run at the same time; keep lets them run, " +
+	"although a host that is cut off from the network still stops jobs that have --supervise, --replace or --schedule"
 
-const recurringHelp = `Your user and --name identify a job across its runs. With --replace, it starts
-once all processes of your other jobs with that name have been stopped. With
+const recurringHelp = `With --replace, Hearth first stops your other jobs that have the same --name, and
+starts the new job once all of their processes have exited. With
 --schedule, nothing starts now: the command creates or updates the schedule with
 that name, and prints the name. See "hearth schedule".`
 
@@ -121,7 +121,7 @@ func (r *recurringFlags) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.BoolVar(&r.replace, "replace", false, "kill your other jobs with this --name, and start once they have exited")
 	fs.StringVar(&r.notify, "notify", "",
-		"`webhook` to tell of failures, skipped runs and recoveries (see hearth webhook list)")
+		"`webhook` to notify when the job fails, skips a run or recovers (see hearth webhook list)")
 	nonEmpty := func(into *string) func(string) error { // an unset shell variable must not start the job now
 		return func(value string) error {
 			if strings.TrimSpace(value) == "" {

@@ -37,13 +37,13 @@ and returns when the job or the selected process has terminated.
 Lines from concurrent executors are interleaved. It follows at most 512 executors
 concurrently, and 16 per worker. The others wait until one of those exits.
 
-With --grep, logs searches the whole job by either ID: every attempt of its
+With --grep, logs searches the whole job, which means every attempt of its
 driver and every executor of its applications. It prints the matching lines on
 stdout, each after ID/N/STREAM. The pattern is a Go regular expression; start it
 with (?i) to ignore case.
 
-A search reads at most 2,000 processes and 1 GiB. It prefers failed, running and
-new processes, and gives the end of each log an equal share. It says on stderr
+A search reads at most 1 GiB from 2,000 processes. In a larger job, it reads only
+the end of each log, prefers failed, running and new processes, and says on stderr
 what it has left out. --tail N searches the last N lines of every log instead, and
 --tail all searches everything. The exit code is 0 if a line matches, 1 if none
 does, and 255 if none does but the search was incomplete.`
@@ -70,7 +70,7 @@ func NewLogs(s cmdutil.Streams) *cobra.Command {
 	}
 	f.cluster.Bind(cmd)
 	fs := cmd.Flags()
-	fs.BoolVarP(&f.follow, "follow", "f", false, "stream output until termination")
+	fs.BoolVarP(&f.follow, "follow", "f", false, "keep printing new output until the job ends")
 	fs.StringVar(&f.grep, "grep", "", "search all processes of the job for this regular expression")
 	fs.BoolVar(&f.stdout, "stdout", false, "only print stdout")
 	fs.BoolVar(&f.stderr, "stderr", false, "only print stderr")
@@ -283,6 +283,8 @@ func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOpti
 		case errors.Is(err, context.DeadlineExceeded):
 			err = fmt.Errorf("%s is still running after %s", what, model.FormatDuration(o.timeout))
 			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
+		case err != nil && errors.Is(ctx.Err(), context.Canceled):
+			return cmdutil.Exit(cmdutil.ExitKilled) // a signal is the normal way to stop following
 		case err != nil:
 			return err
 		case !progressOf(v).placed:

@@ -22,9 +22,10 @@ func NewSchedule(s cmdutil.Streams) *cobra.Command {
 one, add --name and --schedule to "hearth spark submit" or "hearth submit", as in the
 first example. The schedule keeps the job's files, and each run reads the current secrets.
 
-Each due time gets one run, or a recorded reason why not. It is skipped while the
-previous run is active. After an outage, only the latest missed time runs. The job
-gets its due time in ` + model.EnvScheduledTime + `.
+Runs never overlap: if the previous run is still active, the next run is skipped, and
+"hearth schedule show" says so. If the cluster was down and missed several runs, it
+makes up only for the latest. The job can read the time for which it was scheduled
+from the environment variable ` + model.EnvScheduledTime + `.
 
 A run is an ordinary job: "hearth logs NAME" and "hearth why NAME" select the latest.`,
 		Example: "  hearth spark submit --name nightly --schedule '0 2 * * *' --time-zone Europe/Berlin etl.py\n" +

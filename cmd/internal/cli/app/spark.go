@@ -70,8 +70,9 @@ APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
 (up to 8 GiB each), or URLs, which Spark reads on the worker. Use file:/PATH for
 a file that is already on the workers.
 
-By default, submit returns once the driver is placed. With --wait it behaves
-like "hearth wait". --retries above 0 implies --supervise.
+By default, submit returns as soon as the driver has been assigned to a worker.
+With --wait, it waits until the job ends, and exits with the job's exit code.
+--retries above 0 implies --supervise.
 
 ` + recurringHelp,
 		Example: "  hearth spark submit --follow --requirements . jobs/etl.py 2026-11-30\n" +

@@ -63,9 +63,11 @@ applies again afterwards, or whenever you name that cluster with --masters.`,
 	fs := cmd.Flags()
 	fs.StringVar(&conf.Dir, "dir", "", "directory for data and logs (default: ~/.local/state/hearth-dev)")
 	fs.IntVar(&conf.Masters, "master-count", 1, "number of masters of a new cluster; use 3 to try a failover")
-	fs.IntVar(&conf.FirstPort, "port", defaultPort, "port of the web UI, which the other ports follow; 0 means any")
-	fs.IntVar(&conf.WorkerCores, "worker-cores", 0, "cores to offer (default: all, but at least 4)")
-	fs.StringVar(&conf.WorkerMemory, "worker-memory", "", "memory to offer, such as 8g (default: all but 1 GiB)")
+	fs.IntVar(&conf.FirstPort, "port", defaultPort,
+		"port of the web UI; the cluster also uses the ports just above it (0: any free ports)")
+	fs.IntVar(&conf.WorkerCores, "worker-cores", 0, "cores that jobs may use (default: all, but at least 4)")
+	fs.StringVar(&conf.WorkerMemory, "worker-memory", "",
+		"memory that jobs may use, such as 8g (default: all but 1 GiB)")
 	fs.BoolVar(&reset, "reset", false, "first delete the cluster's secrets, schedules, history and logs")
 	return cmd
 }

@@ -240,7 +240,8 @@ func (r *hostRemoval) removeMaster(id model.MasterID) error {
 func (r *hostRemoval) nextSteps() string {
 	text := fmt.Sprintf(`removed %[1]s from %[2]s. What is left to do:
 
-1. On %[1]s, if it still runs, stop the daemons and delete their keys and data:
+1. On %[1]s, if it still runs, stop the daemons and delete their keys and data.
+   That includes the home directories of users who have no Unix account there.
      sudo systemctl disable --now hearth-worker hearth-master
      sudo rm -r /etc/hearth /var/lib/hearth-{master,worker,work}
    Without systemd, kill them: hearth cluster install prints their process IDs.
