@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Downloads the artifacts of tools/jars.txt with Maven, and prints the directory of their repository.
 # Tests give it to Spark in place of Maven Central.
+# Spark's Ivy can choose another version of a dependency than Maven. The list has those too, such as Delta's slf4j-api.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
