@@ -69,7 +69,7 @@ func TestStatsPool_PacketLossLeaksNoMemory(t *testing.T) {
 	})
 }
 
-// The output is the source of the gossip figures in docs/operators/sizing.md.
+// The output is the source of the gossip figures in docs/internals/store-sizes.md.
 func TestStatsPool_TrafficPerMember(t *testing.T) {
 	const maxBytesPerSecond = 5000
 	for _, n := range []int{16, 64} {

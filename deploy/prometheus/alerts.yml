@@ -1,4 +1,4 @@
-# Prometheus alert rules for Hearth. docs/operators/diagnose.md says what to do about them.
+# Prometheus alert rules for Hearth. docs/operators/monitoring.md says how to use them.
 # The rules expect one scrape job for the masters of each cluster, with a name that starts with
 # "hearth". Every master reports the cluster's totals, so those rules use the maximum.
 groups:

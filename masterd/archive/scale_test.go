@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// TestSweep_CostAtHalfAMillionObjects prints the figures in docs/operators/sizing.md. Three masters read one directory.
+// TestSweep_CostAtHalfAMillionObjects prints the figures in docs/internals/store-sizes.md. Three masters read one directory.
 // The cost of a sweep includes the other two's responses, which a master also gives to their sweeps.
 func TestSweep_CostAtHalfAMillionObjects(t *testing.T) {
 	testtier.Nightly(t)

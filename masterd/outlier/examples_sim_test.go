@@ -2,7 +2,7 @@
 
 package outlier_test
 
-// These tests are the examples under "Unhealthy workers" in docs/reference/scheduling.md. Its w3 is rig.sick.
+// These tests are examples of the rules in DESIGN.md. Its w3 is rig.sick.
 
 import (
 	"fmt"

@@ -8,7 +8,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// These limits bound the memory of the jobs' series. docs/users/resource-use.md states the result.
+// These limits bound the memory of the jobs' series.
 const (
 	maxPoints = 240
 	// If active jobs need more than activePoints, they share them equally, but each gets at least minPoints.

@@ -62,7 +62,7 @@ vm-tools:
 # Every test installs the deb, so the VM gets it uncompressed: xz can take over a minute on an emulated CPU.
 vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
 	@$(MAKE) -C deploy package PACKAGES_FOR=amd64 WHEELS_FOR= PACKAGE_DIR=$(VM)/dist >/dev/null
-	@mkdir -p $(VM)/payload && cp docs/operators/install.md $(VM)/payload
+	@mkdir -p $(VM)/payload && cp docs/operators/install.md docs/operators/uninstall.md $(VM)/payload
 	@cd $(VM)/dist; dpkg-deb --ctrl-tarfile *.deb >control.tar; dpkg-deb --fsys-tarfile *.deb >data.tar; \
 		echo 2.0 >debian-binary; ar rc plain debian-binary control.tar data.tar; mv plain $(VM)/payload/hearth.deb
 	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e/system && \

@@ -79,6 +79,9 @@ func InstallBinary(t *testing.T, from, to string) {
 	}
 }
 
-// RepoPath returns the path of a file of the repository, relative to the working directory of a
-// test. All packages that use the harness are three levels below the root.
-func RepoPath(path string) string { return filepath.Join("..", "..", "..", path) }
+// RepoPath returns the absolute path of a file of the repository.
+// All packages that use the harness are three levels below the root.
+func RepoPath(path string) string {
+	dir, _ := os.Getwd() // without it, the path is relative
+	return filepath.Join(dir, "..", "..", "..", path)
+}

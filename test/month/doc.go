@@ -1,6 +1,6 @@
 // Package month simulates 30 days of a 15-person team in virtual time, with default settings and
 // policy=fair. It checks that every store levels off, and that what the docs promise to keep is kept.
-// Run it with make month. docs/operators/sizing.md has the results.
+// Run it with make month. docs/internals/store-sizes.md has the results.
 //
 // The FSM, the scheduler, preemption, outlier detection, schedules, notifications, the log archive, uploads,
 // the series of resource use and metrics are real. So are each worker's executor table, work directory, cleaner

@@ -21,7 +21,7 @@ const (
 	tolerance = 0.02
 )
 
-// limits returns the bounds of the stores that a month does not fill. docs/operators/sizing.md lists them.
+// limits returns the bounds of the stores that a month does not fill. docs/internals/store-sizes.md lists them.
 func limits() census {
 	const (
 		workers, tombstones = 4, 10_000

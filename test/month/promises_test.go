@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
-// retention is what docs/reference/jobs.md and docs/users/logs.md promise for the history, uploads and logs. It does not
+// retention is what the docs (manage-jobs.md, jobs.md, logs.md) promise for the history, uploads and logs. It does not
 // come from the product, so that a changed default fails the test.
 const retention = 7 * day
 

@@ -19,7 +19,7 @@ import (
 	"github.com/hearthd/hearth/workerd/usertmp"
 )
 
-// This file decides whose application is stopped when a volume is full. docs/operators/full-disk.md states the rules,
+// This file decides whose application is stopped when a volume is full. DESIGN.md states the rules,
 // each with an example.
 //
 // The decision needs to know who has written how much recently. Walking all directories is expensive, so the cleaner

@@ -208,7 +208,7 @@ func TestCleaner_FullVolume(t *testing.T) {
 	}
 }
 
-// runbookWorker plays the examples of docs/operators/full-disk.md on a small volume. 100 KiB stand for 1 GiB.
+// runbookWorker plays the examples of DESIGN.md on a small volume. 100 KiB stand for 1 GiB.
 type runbookWorker struct {
 	*testing.T
 	dir     *workdir.Dir
@@ -347,7 +347,7 @@ func TestCleaner_RunbookExamples(t *testing.T) {
 	}
 }
 
-// This is rule 6 of the runbook. The test's own process stands for job B, and a PID without counters for the others.
+// This is rule 6 of DESIGN.md. The test's own process stands for job B, and a PID without counters for the others.
 func TestGauge_AppThatFilledIsNewestThatWroteEnough(t *testing.T) {
 	const size = 99 << 10
 	if err := os.WriteFile(os.DevNull, make([]byte, size), 0o600); err != nil {

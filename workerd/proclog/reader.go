@@ -229,7 +229,8 @@ func (t *tail) mark(dir *os.File) logfile.Mark {
 	return logfile.ParseMark(string(text[:n]))
 }
 
-// openEvents opens the newest files of an event log, whose names are their offsets. See docs/internals/formats/event-log.md.
+// openEvents opens the newest files of an event log, whose names are their offsets.
+// See docs/internals/formats/event-log.md.
 func (t *tail) openEvents() error {
 	path := filepath.Join(filepath.Dir(t.path), model.EventLogDir)
 	dir, err := t.root.OpenDir(path)

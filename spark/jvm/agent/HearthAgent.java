@@ -37,7 +37,7 @@ public class HearthAgent {
     } catch (Throwable e) { // also a LinkageError
       exit(
           "Hearth cannot guard the ports of this Spark release, so anyone could download "
-              + "its files: use a release that docs/spark.md lists, or upgrade Hearth ("
+              + "its files: use a release that docs/reference/spark.md lists, or upgrade Hearth ("
               + e
               + ")");
     }

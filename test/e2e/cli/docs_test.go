@@ -62,13 +62,23 @@ func executors(outputs string) []string {
 	return out
 }
 
-func TestDocs_ReadmeQuickStart(t *testing.T) {
-	r := runDocSteps(t, e2e.DocBlocks(t, e2e.RepoPath("README.md"), "## Quick start", "sh"))
-	for _, want := range []string{"hello a", "hello b", "hello c", "app-", "leader"} {
-		if !strings.Contains(r.Stdout, want) {
-			t.Errorf("the output does not contain %q", want)
-		}
+func TestDocs_ReadmeKillsTheLeader(t *testing.T) {
+	steps := e2e.DocBlocks(t, e2e.RepoPath("README.md"), "## Kill the leader yourself", "sh")
+	status, killed, _ := strings.Cut(runDocSteps(t, append(steps, "printf %s $leader")).Stdout, "=====\n")
+	leads := regexp.MustCompile(`(m\d) +leader `).FindStringSubmatch(status)
+	if leads == nil || leads[1] == killed {
+		t.Errorf("the leader is %q after %s was killed, want another master", leads, killed)
 	}
+	if !regexp.MustCompile(`sleep +\S+ +RUNNING`).MatchString(status) {
+		t.Error("the job is not running after the failover")
+	}
+}
+
+// The block's other command is make test, which is a step of make ci.
+func TestDocs_ReadmeDemo(t *testing.T) {
+	testtier.Long(t)
+	demo, _, _ := strings.Cut(e2e.DocBlocks(t, e2e.RepoPath("README.md"), "## Demo and tests", "sh")[0], "\n")
+	e2e.StartLogged(t, demo, nil, "env", "-C", e2e.RepoPath("."), "bash", "-ec", demo).Succeed(t)
 }
 
 // runDocSteps runs shell blocks from the documentation in one shell and requires them to succeed.

@@ -29,7 +29,7 @@ func newConnectRig(t *testing.T, s e2e.SparkInstall, conf e2e.SparkConf) *rig {
 
 func (r *rig) withConnect(t *testing.T, conf e2e.SparkConf) *rig {
 	t.Helper()
-	block := e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Turn it on", "hcl")[0]
+	block := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/spark.md"), "## Turn on Spark Connect", "hcl")[0]
 	names := e2e.ReadText(t, r.client.path("/etc/hosts"))
 	for _, h := range r.hosts {
 		const file = "/etc/hearth/master.hcl"

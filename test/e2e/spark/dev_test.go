@@ -46,7 +46,7 @@ print("length", sc.parallelize([0], 1).map(lambda _: len(os.environ["DB_PASSWORD
 }
 
 // hearth and uv are in a virtual environment that is not activated, as after installing the wheel.
-func TestSparkDeployment_DevRunsTheFirstCommandsOfTheReadme(t *testing.T) {
+func TestSparkDeployment_DevFindsSparkAndUVBesideTheCommand(t *testing.T) {
 	const setUp = `/usr/bin/python3 -m venv --without-pip venv
 cp "$1" venv/bin/hearth
 cp "$2" venv/bin/uv
@@ -62,7 +62,7 @@ END`
 		e2e.StartWith(t, u.Home, "bash", u.Env, "", "-ec", setUp, "-", e2e.Binary, e2e.UV(t), s.Home, e2e.PythonWheels(t)).Wait(t).WantCode(t, 0)
 		dev := e2e.StartLogged(t, "hearth dev", u.Env, u.Home+"/venv/bin/hearth", "dev", "--port", "0")
 		dev.AwaitLog(t, "The cluster is ready")
-		commands := e2e.DocBlocks(t, e2e.RepoPath("README.md"), "# Hearth", "sh")[0]
+		const commands = "hearth secret set shop-db; hearth spark submit --requirements requirements.txt --secret DB_PASSWORD=shop-db etl.py"
 		e2e.StartWith(t, u.Home, "bash", u.Env, "swordfish", "-ec", "PATH=$HOME/venv/bin\n"+commands).Wait(t).WantCode(t, 0)
 		e2e.StartLogged(t, "wait", u.Env, e2e.Binary, "wait", "etl.py").Succeed(t)
 		u.Stop(t, dev, syscall.SIGINT)

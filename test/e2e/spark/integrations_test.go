@@ -106,7 +106,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 		g := newGuide(t, "airflow", "airflow", s)
 		g.activate(e2e.PythonEnv(t, "airflow"))
 		g.issueToken(t, g.block(t, "Give Airflow a token", "sh"))
-		g.profile += "export AIRFLOW__CORE__LOAD_EXAMPLES=false PYTHONUNBUFFERED=1\n" + g.block(t, "Connect", "sh")
+		g.profile += "export AIRFLOW__CORE__LOAD_EXAMPLES=false PYTHONUNBUFFERED=1\n" + g.block(t, "Set up SparkSubmitOperator", "sh")
 		migrate, runDAG, _ := strings.Cut(g.block(t, "Try it", "sh"), "\n")
 		g.run(t, fmt.Sprintf("%s\nmkdir -p airflow/dags %s/data; cp %s %[2]s/sum.jar", migrate, g.shared, g.share(t, sumJar(t, s)))).Succeed(t)
 		g.client.write(t, "/home/airflow/airflow/dags/nightly.py", g.block(t, "Write a DAG", "python"))
@@ -150,6 +150,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 func TestSparkTools_HistoryServer(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		g := newGuide(t, "history-server", "carol", s)
+		g.page = e2e.RepoPath("docs/operators/history-server.md") // not among the integrations
 		g.storeLogin(t)
 		g.client.shell(t, "root", "useradd -m -U spark-history\n"+g.block(t, "Create the directory", "sh"))
 		g.client.shell(t, "spark-history", g.block(t, "Start the server", "sh"))

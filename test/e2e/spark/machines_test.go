@@ -134,7 +134,7 @@ func removeLeadersHost(t *testing.T, _ e2e.SparkInstall) {
 	before := r.status(t)
 	i := slices.IndexFunc(before.Masters, func(m api.MasterView) bool { return m.ID == before.Staleness.Leader })
 	removed := r.host(t, before.Masters[i].Name)
-	script := strings.ReplaceAll(r.guide.Blocks(t, "Remove a host")[0], "10.0.0.4", removed.Addr)
+	script := strings.ReplaceAll(e2e.RunbookStep(t, "hosts", "## Remove a host"), "10.0.0.4", removed.Addr)
 	wantMatches(t, r.guide.Run(t, r.client.as(rigOperator), "", script), "What is left to do")
 	r.awaitStreams(t, streams, slices.DeleteFunc(before.Workers, func(w api.WorkerView) bool { return w.Name != removed.name }))
 
@@ -159,7 +159,7 @@ func TestSparkDeployment_InstallOnRemovedWorker(t *testing.T) {
 	testtier.Long(t)
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newFourHostRig(t, s)
-		r.step(t, "Remove a host")
+		r.hostsStep(t, "Remove a host")
 		r.install(t, installStep, "root", r.hosts...)
 		for _, h := range r.hosts {
 			r.await(t, h.name+" has loaded the revocations", func() string {

@@ -160,7 +160,7 @@ func newFourHostRig(t *testing.T, s e2e.SparkInstall) guideRig {
 	r := newGuideRig(t, s)
 	r.install(t, installStep, "root", r.hosts...)
 	r.logIn(t)
-	r.step(t, "Add a host")
+	r.hostsStep(t, "Add a host")
 	r.install(t, installStep, "root", r.client)
 	r.awaitWorker(t, r.client, model.WorkerAlive)
 	return r
@@ -182,6 +182,12 @@ func (h *rigHost) checkInstalledLogs(t *testing.T) {
 func (r guideRig) step(t *testing.T, heading string) string {
 	t.Helper()
 	return r.guide.Run(t, r.client.as(rigOperator), "", r.guide.Blocks(t, heading)[0])
+}
+
+// hostsStep is like step, for a heading of docs/operators/hosts.md.
+func (r guideRig) hostsStep(t *testing.T, heading string) {
+	t.Helper()
+	r.guide.Run(t, r.client.as(rigOperator), "", e2e.RunbookStep(t, "hosts", "## "+heading))
 }
 
 // install runs the block that copies the files, and then the next one on each host.

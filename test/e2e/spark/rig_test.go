@@ -434,7 +434,7 @@ func (r *rig) spark() e2e.SparkInstall {
 	return e2e.SparkInstall{Version: s.Version, Home: rigSparkHome(s), Wrapper: r.login(rigSubmitter), Shared: r.shared}
 }
 
-// SparkConf returns the properties that docs/reference/spark.md prescribes for the rig's security, plus more.
+// SparkConf returns the properties that the docs prescribe for the rig's security, plus more.
 func (r *rig) sparkConf(t testing.TB, more e2e.SparkConf) e2e.SparkConf {
 	t.Helper()
 	if r.security == requiredTokens {

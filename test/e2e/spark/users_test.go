@@ -18,8 +18,9 @@ import (
 func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newConnectRig(t, s, quickServers(t))
-		guide := func(heading, language string) string {
-			return strings.TrimSpace(e2e.DocBlocks(t, e2e.RepoPath("docs/operators/users.md"), "## "+heading, language)[0])
+		const usersPage, loginPage = "docs/operators/users.md", "docs/getting-started/log-in.md"
+		guide := func(page, heading, language string) string {
+			return strings.TrimSpace(e2e.DocBlocks(t, e2e.RepoPath(page), "## "+heading, language)[0])
 		}
 		asAnn := func(argv ...string) string {
 			return e2e.StartLogged(t, "Ann", nil, append(r.client.as(ann), argv...)...).Succeed(t)
@@ -29,13 +30,13 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 		}
 		r.operate(t, "user", "remove", ann, "--yes") // the rig's token
 		r.operate(t, "user", "add", "olga", "--role", "operator", "--connect", mastersName+":15002")
-		r.client.shell(t, rigOperator, "hearth login olga.login\n"+guide("Add a user", "sh"))
+		r.client.shell(t, rigOperator, "hearth login olga.login\n"+guide(usersPage, "Add a user", "sh"))
 		r.client.shell(t, "root", "cd /home; rm -r ann/{.config,token,ca.pem}; install -m 600 -o ann admin/ann.login ann")
 
-		out := r.client.shell(t, ann, guide("Log in", "sh"))
+		out := r.client.shell(t, ann, guide(loginPage, "Log in", "sh"))
 		t.Log(out)
 		printed := regexp.MustCompile(`(?s)'pyspark-client==(.*?)\.\*' and paste:\n\n(.*)\nhost\d\S*\n$`).FindStringSubmatch(out)
-		if printed == nil || printed[1] != release.Series(s.Version) || printed[2] != guide("Log in", "python") {
+		if printed == nil || printed[1] != release.Series(s.Version) || printed[2] != guide(loginPage, "Log in", "python") {
 			t.Fatalf("want the client's version, the guide's cell and a worker's name in:\n%s", out)
 		}
 		r.client.write(t, "/etc/first.ipynb", notebookOf(printed[2]))
@@ -62,7 +63,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			return ""
 		})
 
-		t.Log(r.client.shell(t, rigOperator, guide("Remove a user", "sh")+" --yes --timeout 2m 2>&1"))
+		t.Log(r.client.shell(t, rigOperator, guide(usersPage, "Remove a user", "sh")+" --yes --timeout 2m 2>&1"))
 		r.await(t, "no process of Ann is left", func() string {
 			return strings.Join(regexp.MustCompile(`"cores_allocated": [1-9]`).FindAllString(r.operate(t, "worker", "list", "-o", "json").Stdout, -1), " ")
 		})

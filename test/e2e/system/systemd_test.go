@@ -311,7 +311,7 @@ func TestSystemd_WorkerRestartsAfterCrash(t *testing.T) {
 	}
 }
 
-// Follows docs/operators/install.md for one host. The VM has no network, Java or Spark.
+// Follows docs/operators/install.md for one host, and then uninstall.md. The VM has no network, Java or Spark.
 func TestSystemd_InstallGuide(t *testing.T) {
 	useMachine(t)
 	home := t.TempDir()
@@ -347,4 +347,17 @@ func TestSystemd_InstallGuide(t *testing.T) {
 	if after := asRoot(t, daemons); after != before || !executor.Alive() {
 		t.Errorf("got daemons %q, want %q and a live executor", after, before)
 	}
+
+	guide = e2e.NewGuide("uninstall.md")
+	step("Uninstall from a host")
+	executor.AwaitEnd(t, e2e.GoneWithin)
+	e2e.Eventually(t, emulatedWithin, "nothing of Hearth is left", func() string { return asRoot(t, leftoversScript) })
 }
+
+// leftoversScript prints Hearth's files, accounts, running units and processes.
+const leftoversScript = `
+find /etc /usr/bin /usr/lib/systemd /usr/share/doc /var/lib /var/log -ignore_readdir_race -name 'hearth*' -prune -print
+grep hearth /etc/passwd /etc/group || true
+systemctl list-units --no-legend --state=active 'hearth*'
+pgrep -a '^hearth' || true
+`
