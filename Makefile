@@ -22,10 +22,15 @@ demo: build ## count words on a local cluster while killing the leader and a wor
 spark-demo: build install-spark ## the same with a PySpark job (SPARK_VERSION=x)
 	@tools/spark-demo.py bin/hearth $(CACHE)/spark/$(SPARK_VERSION)/pyspark
 
-dev: build install-spark venv-tools ## run a cluster with Spark on this machine, until Ctrl-C (SPARK_VERSION=x)
+DEV_PORT ?=
+
+dev: build install-spark venv-tools ## run a cluster with Spark on this machine, until Ctrl-C (SPARK_VERSION=x, DEV_PORT=7500)
 	@$(call wheel_env,$(CACHE)/dev,tools/python/connect.txt)
 	@echo "In another terminal, first run: . $(CACHE)/dev/bin/activate"
-	@. $(CACHE)/dev/bin/activate; SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark exec hearth dev
+	@. $(CACHE)/dev/bin/activate; SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark exec hearth dev $(if $(DEV_PORT),--port $(DEV_PORT))
+
+docs: docs-tools ## serve the documentation at http://localhost:8000, until Ctrl-C
+	@$(DOCS_TOOLS)/zensical serve
 
 ##
 ## Change it:
@@ -49,7 +54,8 @@ proto: $(PROTO_TOOLS) ## generate protobuf code, the OpenAPI document and conver
 	$(BUF) generate
 	$(GENERATE_CONVERTERS)
 
-golden: ## regenerate golden files and reference docs
+golden: docs-tools ## regenerate golden files and reference docs
+	@$(DOCS_TOOLS)/python tools/python-reference.py >docs/reference/python.md
 	@for dir in $$(grep -rlE 'flag\.Bool\("update"|Getenv\("UPDATE"\)' --include='*_test.go' . | xargs -r -n1 dirname | sort -u); do \
 		if grep -qE 'flag\.Bool\("update"' $$dir/*_test.go; then args=-update; else args=; fi; \
 		if [ $$dir = ./test/e2e/cli ]; then args="-tags e2e -run TestCLI_Transcripts"; fi; \
@@ -82,9 +88,14 @@ python: build venv-tools ## check the format, style and types of the Python pack
 	@$(call wheel_env,$(CACHE)/python,python/requirements-dev.txt)
 	@umask 022; cd python; PATH=$(CACHE)/python/bin:$$PATH; ruff format --check; ruff check; mypy; pytest --quiet
 
+site: docs-tools ## build the documentation in dist/site, and fail on a broken link
+	@$(DOCS_TOOLS)/python tools/python-reference.py | cmp -s - docs/reference/python.md || \
+		{ echo "docs/reference/python.md is not current: run make golden" >&2; exit 1; }
+	@$(DOCS_TOOLS)/zensical build --strict
+
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
-CI_STEPS        := lint generated alerts macos test long python e2e-short spark-short
+CI_STEPS        := lint generated site alerts macos test long python e2e-short spark-short
 CHECK_ALL_STEPS := $(CI_STEPS) month race e2e-long upgrade spark-long packages
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 

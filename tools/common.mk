@@ -95,7 +95,7 @@ need = hash $(1) 2>/dev/null || \
 # $(call want,COMMANDS,PACKAGES) is need for tools without which some tests skip.
 want = { $(need); } || echo "the tests that need $(1) are skipped" >&2
 
-.PHONY: cc netns-tools disk-tools venv-tools e2e-tools rig-tools
+.PHONY: cc netns-tools disk-tools venv-tools docs-tools e2e-tools rig-tools
 cc: # for the race detector
 	@command -v clang >/dev/null || { $(call need,gcc,gcc libc6-dev); }
 
@@ -107,6 +107,11 @@ disk-tools: # for the tests of power loss
 
 venv-tools:
 	@python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
+
+DOCS_TOOLS := $(CACHE)/tools/python/docs/bin
+
+docs-tools: venv-tools
+	@tools/install-python.sh docs >/dev/null
 
 e2e-tools: netns-tools disk-tools venv-tools
 	@$(call need,curl jq,curl jq)

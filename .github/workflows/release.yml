@@ -25,6 +25,7 @@ jobs:
           cache: false # a release must not depend on what other runs have cached
       - run: make -C deploy release
       - run: make test
+      - run: make site # docs.yml publishes it with the release
       - uses: actions/upload-artifact@v4
         with:
           name: release

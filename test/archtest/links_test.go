@@ -11,9 +11,12 @@ import (
 	"testing"
 )
 
+// repositoryURL starts the links from docs to other files of the repository, which the site does not contain.
+const repositoryURL = "https://github.com/hearthd/hearth/blob/main/"
+
 func TestDocs_RelativeLinksResolve(t *testing.T) {
 	code := regexp.MustCompile("(?s)```.*?```|`[^`\n]*`")
-	link := regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`)
+	link := regexp.MustCompile(`\]\(((?:` + repositoryURL + `)?[^):#]*)(?:#([^)]+))?\)`)
 	links := 0
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -28,6 +31,9 @@ func TestDocs_RelativeLinksResolve(t *testing.T) {
 		for _, m := range link.FindAllSubmatch(code.ReplaceAll(text, nil), -1) {
 			links++
 			target := filepath.Join(filepath.Dir(path), cmp.Or(string(m[1]), d.Name()))
+			if file, ok := strings.CutPrefix(string(m[1]), repositoryURL); ok {
+				target = filepath.Join(root, file)
+			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s links to %s, which does not exist", path, m[1])
 			} else if len(m[2]) > 0 && !slices.Contains(anchorsIn(t, target), string(m[2])) {

@@ -1,0 +1,3 @@
+# Decision records would crowd the guides out of the search results.
+search:
+  exclude: true
