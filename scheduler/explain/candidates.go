@@ -306,7 +306,8 @@ func (x *Explainer) leftOver(n *need, open []int) []api.WhyReason {
 		return nil
 	}
 	r.Workers, r.WorkerIDs = len(at), x.named(at)
-	r.Text = fmt.Sprintf("%s left over on one worker, but %s needs %d", isAre(int(r.Have), "core"), n.subject(), n.cores)
+	r.Text = fmt.Sprintf("%s left over on one worker, but %s needs %d",
+		isAre(int(r.Have), "core"), n.subject(), n.cores)
 	if len(at) > 1 {
 		r.Text = fmt.Sprintf("%d leftover cores are spread over %d workers, but %s needs %d on a single worker",
 			r.Have, len(at), n.subject(), n.cores)
