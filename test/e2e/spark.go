@@ -79,11 +79,7 @@ func SparkURL(masters ...*Node) string {
 // SparkTestdata returns the absolute path of a file in testdata/spark.
 func SparkTestdata(t testing.TB, name string) string {
 	t.Helper()
-	path, err := filepath.Abs(RepoPath("test/e2e/testdata/spark/" + name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return RepoPath("test/e2e/testdata/spark/" + name)
 }
 
 // TempDir returns a new directory that Spark's programs can write.
@@ -378,10 +374,7 @@ func (c *Cluster) WantEnded(t testing.TB, app model.JobID, want model.JobState) 
 // FindSpark returns a release that tools/install-spark.sh has installed.
 func FindSpark(t testing.TB, version string) SparkInstall {
 	t.Helper()
-	home, err := filepath.Abs(RepoPath(".cache/spark/" + version + "/pyspark"))
-	if err == nil {
-		home, err = filepath.EvalSymlinks(home)
-	}
+	home, err := filepath.EvalSymlinks(RepoPath(".cache/spark/" + version + "/pyspark"))
 	if err != nil {
 		t.Fatalf("%v: run tools/install-spark.sh %s", err, version)
 	}

@@ -117,11 +117,8 @@ func TestChaos_RandomFaults(t *testing.T) {
 // chaosLogs returns a new directory that is kept if the test fails.
 func chaosLogs(t *testing.T, seed uint64) string {
 	t.Helper()
-	dir, err := filepath.Abs(e2e.RepoPath(".cache/chaos/" + fmt.Sprintf("%s-seed-%d", time.Now().Format("0102-150405"), seed)))
-	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
-	}
-	if err != nil {
+	dir := e2e.RepoPath(fmt.Sprintf(".cache/chaos/%s-seed-%d", time.Now().Format("0102-150405"), seed))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	t.Log("logs are in", dir)

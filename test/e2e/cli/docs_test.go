@@ -78,7 +78,8 @@ func TestDocs_ReadmeKillsTheLeader(t *testing.T) {
 func TestDocs_ReadmeDemo(t *testing.T) {
 	testtier.Long(t)
 	demo, _, _ := strings.Cut(e2e.DocBlocks(t, e2e.RepoPath("README.md"), "## Demo and tests", "sh")[0], "\n")
-	e2e.StartLogged(t, demo, nil, "env", "-C", e2e.RepoPath("."), "bash", "-ec", demo).Succeed(t)
+	env := []string{"XDG_CONFIG_HOME=" + os.Getenv("XDG_CONFIG_HOME")} // Go reads its settings there, and creates the directory
+	e2e.StartLogged(t, demo, env, "env", "-C", e2e.RepoPath("."), "bash", "-ec", demo).Succeed(t)
 }
 
 // runDocSteps runs shell blocks from the documentation in one shell and requires them to succeed.

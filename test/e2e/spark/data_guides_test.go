@@ -59,10 +59,10 @@ func (r *rig) startS3(t *testing.T, bucket string) {
 	r.client.write(t, "/etc/s3.json", fmt.Sprintf(
 		`{"identities": [{"name": "lake", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`, s3KeyID, s3Key))
 	r.client.shell(t, "root", "chmod +x "+weed)
-	e2e.StartLogged(t, "SeaweedFS", nil, append(r.client.as(bob), weed, "server", "-dir=.", "-ip="+r.client.Addr, "-master.peers=none",
+	e2e.StartLogged(t, "SeaweedFS", nil, append(r.client.as(ann), weed, "server", "-dir=.", "-ip="+r.client.Addr, "-master.peers=none",
 		"-master.volumeSizeLimitMB=16", "-volume.max=32", "-s3", "-s3.config=/etc/s3.json", "-s3.port.iceberg=0")...)
 	r.await(t, "SeaweedFS has the bucket", func() string {
-		return r.client.shell(t, bob, fmt.Sprintf(`curl -fsS --noproxy '*' -o /dev/null -X PUT --aws-sigv4 aws:amz:us-east-1:s3 -u %s:%s \
+		return r.client.shell(t, ann, fmt.Sprintf(`curl -fsS --noproxy '*' -o /dev/null -X PUT --aws-sigv4 aws:amz:us-east-1:s3 -u %s:%s \
 			http://s3.example.org:8333/%s 2>&1 || true`, s3KeyID, s3Key, bucket))
 	})
 }

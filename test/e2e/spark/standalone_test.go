@@ -49,10 +49,7 @@ func TestStandalone_SameResults(t *testing.T) {
 	urls := []string{master.AwaitLog(t, `Starting Spark master at (\S+)\n`)[1], e2e.SparkURL(c.Masters...)}
 	s.StartWorker(t, nil, urls[0]).AwaitLog(t, e2e.WorkerRegistered)
 
-	numpy, err := filepath.Abs(e2e.RepoPath(".cache/numpy"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	numpy := e2e.RepoPath(".cache/numpy")
 	s.Env = []string{"PYTHONPATH=" + numpy}
 	var drivers []*e2e.SparkDriver
 	for _, url := range urls {

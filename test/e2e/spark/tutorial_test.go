@@ -69,7 +69,8 @@ func TestSparkTools_ReadmeAndTutorial(t *testing.T) {
 	n.follow(t, tutorial, "## 3. Ask why it failed", 0)
 	n.follow(t, tutorial, "## 4. Add the library", 0)
 	n.follow(t, tutorial, "## 5. Run it every night", 0)
-	for page, heading := range map[string]string{tutorial: "## 6. Use Spark from a notebook", e2e.RepoPath("docs/users/notebooks.md"): "# Use Spark from a notebook"} {
+	notebooks := e2e.RepoPath("docs/users/notebooks.md")
+	for page, heading := range map[string]string{tutorial: "## 6. Use Spark from a notebook", notebooks: "# Use Spark from a notebook"} {
 		n.save(t, page, heading, "cell.py")
 		n.run(t, n.Home, "python cell.py", 0, e2e.DocBlocks(t, page, heading, "text")[0])
 	}
