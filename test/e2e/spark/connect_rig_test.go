@@ -222,7 +222,7 @@ func TestSparkDeployment_ConnectDrain(t *testing.T) {
 		openGate(t, gate, client)
 		r.awaitWorker(t, r.hosts[2], model.WorkerDrained)
 
-		wantTraceback(t, client, smallQuery, "call getOrCreate()")
+		wantTraceback(t, client, smallQuery, "or getOrCreate() for a new one")
 		client.Want(t, newSession+smallQuery, smallResult)
 		if next := r.connectServer(t); next.Worker == old.Worker {
 			t.Errorf("%s is on the drained worker", next.ID)

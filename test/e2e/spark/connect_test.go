@@ -104,7 +104,7 @@ func TestSparkConnect_StopsOnlyWhenIdle(t *testing.T) {
 			openGate(t, gate, client)
 		})
 
-		wantTraceback(t, client, smallQuery, "call getOrCreate()")
+		wantTraceback(t, client, smallQuery, "or getOrCreate() for a new one")
 		if list, err := c.Client.ConnectServers(t.Context()); err != nil || len(list.Servers) != 0 {
 			t.Errorf("an old session started %+v, error %v", list.Servers, err)
 		}
@@ -384,7 +384,7 @@ func TestSparkConnect_FollowsReplacedRelease(t *testing.T) {
 		}
 		e2e.Hearth(t, "worker", "restart", "--data-dir", c.DataDir(c.Workers[0])).WantCode(t, 0)
 	})
-	wantTraceback(t, client, smallQuery, "call getOrCreate()")
+	wantTraceback(t, client, smallQuery, "or getOrCreate() for a new one")
 	client.Want(t, newSession+"spark.version", strconv.Quote(next.Version))
 	client.Want(t, smallQuery, smallResult)
 }

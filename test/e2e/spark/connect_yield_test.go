@@ -65,6 +65,6 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 		})
 		c.AwaitEnded(t, model.JobID(job), e2e.SparkWithin)
 		wantServers("")
-		wantTraceback(t, cat, smallQuery, "call getOrCreate()")
+		wantTraceback(t, cat, smallQuery, "or getOrCreate() for a new one")
 	})
 }

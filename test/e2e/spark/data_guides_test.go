@@ -176,6 +176,6 @@ func TestSparkTools_UpgradeSpark(t *testing.T) {
 
 	offer(r.hosts, runbook.Blocks(t, remove)[1])
 	r.await(t, "nothing uses the old release", oldApps)
-	wantTraceback(t, notebook, smallQuery, "call getOrCreate()")
+	wantTraceback(t, notebook, smallQuery, "or getOrCreate() for a new one")
 	notebook.Want(t, newSession+"spark.version", `"4.3.0"`)
 }
