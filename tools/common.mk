@@ -43,7 +43,6 @@ $(foreach v,$(filter BREAK FAILED SECURE,$(given)),$(if $(filter-out 1,$($(v))),
 # --- tools -------------------------------------------------------------------
 # Pinned in tools/ and built into .cache on first use.
 
-TOOL_buf                := github.com/bufbuild/buf/cmd/buf
 TOOL_protoc-gen-go      := google.golang.org/protobuf/cmd/protoc-gen-go
 TOOL_protoc-gen-go-grpc := google.golang.org/grpc/cmd/protoc-gen-go-grpc
 TOOL_gofumpt            := mvdan.cc/gofumpt
@@ -72,6 +71,10 @@ $(TOOLS)/protoc-gen-openapiv2: $(ROOT)/tools/openapi/go.mod $(ROOT)/tools/openap
 	@mkdir -p $(TOOLS)
 	GOGC=400 $(GO) -C tools/openapi $(TOOL_BUILD) -o $@ github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-openapiv2
 	@touch $@
+
+# Buf publishes its binary as a wheel. Compiling it takes minutes.
+$(TOOLS)/buf: $(ROOT)/tools/python/buf.txt | venv-tools
+	@dir=$$(tools/install-python.sh buf); install -D $$dir/bin/buf $@
 
 $(TOOLS)/promtool:
 	tools/install-promtool.sh $@
