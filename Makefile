@@ -55,7 +55,7 @@ proto: $(PROTO_TOOLS) ## generate protobuf code, the OpenAPI document and conver
 	$(GENERATE_CONVERTERS)
 
 golden: docs-tools ## regenerate golden files and reference docs
-	@$(DOCS_TOOLS)/python tools/python-reference.py >docs/reference/python.md
+	@$(DOCS_TOOLS)/python tools/python-reference.py >$(CACHE)/python.md; mv $(CACHE)/python.md docs/reference
 	@for dir in $$(grep -rlE 'flag\.Bool\("update"|Getenv\("UPDATE"\)' --include='*_test.go' . | xargs -r -n1 dirname | sort -u); do \
 		if grep -qE 'flag\.Bool\("update"' $$dir/*_test.go; then args=-update; else args=; fi; \
 		if [ $$dir = ./test/e2e/cli ]; then args="-tags e2e -run TestCLI_Transcripts"; fi; \
