@@ -67,7 +67,7 @@ func TestDocs_NavigationHasEveryPage(t *testing.T) {
 
 // Messages, help texts and comments name pages by their paths.
 func TestDocs_PagesNamedInCodeExist(t *testing.T) {
-	grep := exec.Command("grep", "-rIoE", "--exclude-dir=.?*", "--exclude-dir=dist", "--exclude-dir=trial", `docs/[a-z0-9/-]+\.md`)
+	grep := exec.Command("git", "grep", "--no-index", "--exclude-standard", "-IoE", `docs/[a-z0-9/-]+\.md`)
 	grep.Dir = root
 	out, err := grep.Output()
 	if err != nil {
