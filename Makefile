@@ -95,8 +95,8 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
-CI_STEPS        := lint generated site alerts macos test long python e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) month race e2e-long upgrade spark-long packages
+CI_STEPS        := lint generated site alerts test long python e2e-short spark-short
+CHECK_ALL_STEPS := $(CI_STEPS) macos flood month race e2e-long upgrade spark-long packages
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
 STEPS  ?=
@@ -133,7 +133,11 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 
 # What make test leaves out.
 long: $(TOOLS)/gotestsum
-	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,$(PACKAGES)))
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip ^TestSimFlood_ $(call long_tests,$(PACKAGES)))
+
+# make test checks that every endpoint has an entry in these simulations.
+flood: $(TOOLS)/gotestsum
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -run ^TestSimFlood_ ./test/flood)
 
 # Prints the size of every store. The build tag keeps this simulation out of make ci.
 month:
