@@ -16,7 +16,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
+          check-latest: true
           cache-dependency-path: "**/go.sum"
       # The tests of deployments need root, and CI fails if they skip.
       - run: sudo chown -R root . && sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
@@ -31,7 +32,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
+          check-latest: true
       - run: go build -o bin/hearth ./cmd/hearth
       - run: go test -short ./cmd/internal/{cli/app,cli/cmdutil,cli/operator,bundle,loginfile}
       - name: Smoke test

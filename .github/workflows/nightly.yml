@@ -40,7 +40,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
+          check-latest: true
           cache-dependency-path: "**/go.sum"
       - name: Restore the corpus of earlier nights
         if: matrix.step == 'fuzz'

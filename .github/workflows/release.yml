@@ -21,7 +21,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
+          check-latest: true
           cache: false # a release must not depend on what other runs have cached
       - run: make -C deploy release
       - run: make test
