@@ -13,7 +13,7 @@ env:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 90 # four platforms and the tests, without a build cache
     steps:
       - uses: actions/checkout@v4
         with:
@@ -26,7 +26,14 @@ jobs:
           cache: false # a release must not depend on what other runs have cached
       - run: make -C deploy release
       - run: make test
-      - run: make site # docs.yml publishes it with the release
+      # This step must follow the packages, because their target empties dist/.
+      - name: Build and archive the documentation site
+        run: |
+          make site
+          cd dist
+          name=hearth_${TAG#v}_docs
+          tar -czf "$name.tar.gz" --owner=0 --group=0 --transform "s/^site/$name/" site
+          sha256sum "$name.tar.gz" >>SHA256SUMS
       - uses: actions/upload-artifact@v4
         with:
           name: release
