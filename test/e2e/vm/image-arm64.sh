@@ -1,18 +1,15 @@
 #!/usr/bin/env bash
 # image-arm64.sh DIR puts Debian's arm64 kernel and a root file system with BusyBox in DIR: kernel and root.cpio.
-# It only unpacks packages, so it needs no emulator. It uses the host's release and apt sources. Needs root.
+# It only unpacks packages, so it needs no emulator. Needs root.
 set -euo pipefail
-shopt -s nullglob
 out=$1
 root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
 # A worker needs getent, from libc-bin, which BusyBox lacks.
-. /etc/os-release
-mmdebstrap --quiet --variant=extract --architectures=arm64 --aptopt='Dir::Etc::Parts "/etc/apt/apt.conf.d"' \
-	--include=busybox-static,libc-bin,linux-image-cloud-arm64 \
-	"$VERSION_CODENAME" "$root" /etc/apt/sources.lis[t] /etc/apt/sources.list.d/debian.source[s]
+"$(dirname "$0")/debian.sh" "$root" --variant=extract --architectures=arm64 \
+	--include=busybox-static,libc-bin,linux-image-cloud-arm64
 
 mkdir -p "$out"
 cp "$root"/boot/vmlinuz-* "$out/kernel"

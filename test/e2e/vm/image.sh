@@ -1,17 +1,14 @@
 #!/usr/bin/env bash
 # image.sh DIR builds a minimal Debian image with systemd in DIR: kernel, initrd and root.ext4.
-# It uses the host's release and apt sources. Needs root.
+# Needs root.
 set -euo pipefail
-shopt -s nullglob
 out=$1
 root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
-. /etc/os-release
-mmdebstrap --quiet --variant=essential --architectures=amd64 --aptopt='Dir::Etc::Parts "/etc/apt/apt.conf.d"' \
-	--include=systemd-sysv,udev,dbus,passwd,procps,python3-minimal,linux-image-cloud-amd64 \
-	"$VERSION_CODENAME" "$root" /etc/apt/sources.lis[t] /etc/apt/sources.list.d/debian.source[s]
+"$(dirname "$0")/debian.sh" "$root" --variant=essential --architectures=amd64 \
+	--include=systemd-sysv,udev,dbus,passwd,procps,python3-minimal,linux-image-cloud-amd64
 
 # Run the script on the second disk, write its output to the second serial port, and power off.
 cat >"$root/etc/systemd/system/payload.service" <<'UNIT'
