@@ -43,6 +43,8 @@ jobs:
           go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - name: Make room for Spark's releases, the tools and the build cache
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - name: Install the keys for the Debian images of the VMs
         if: matrix.step == 'vm' || matrix.tier == 'check-all'
         run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring
