@@ -1,6 +1,10 @@
+import importlib
 import json
+import logging
 import os
 import subprocess
+import sys
+from types import SimpleNamespace
 
 import pytest
 
@@ -35,6 +39,13 @@ def shell_job(cluster):
         return hearth_spark.Job(json.loads(subprocess.check_output([*submit, "--", "sh", "-c", script]))["id"])
 
     return start
+
+
+@pytest.fixture
+def airflow(monkeypatch):
+    base = type("BaseOperator", (), {"log": logging.getLogger()})
+    monkeypatch.setitem(sys.modules, "airflow.sdk", SimpleNamespace(BaseOperator=base, Context=dict))
+    return importlib.import_module("hearth_spark.airflow")
 
 
 @pytest.fixture

@@ -1,20 +1,10 @@
 """Which job a try uses. TestSparkTools_AirflowOperator runs the operator in a real Airflow."""
 
-import importlib
-import logging
-import sys
 from types import SimpleNamespace
 
 import pytest
 
 import hearth_spark
-
-
-@pytest.fixture
-def airflow(monkeypatch):
-    base = type("BaseOperator", (), {"log": logging.getLogger()})
-    monkeypatch.setitem(sys.modules, "airflow.sdk", SimpleNamespace(BaseOperator=base, Context=dict))
-    return importlib.import_module("hearth_spark.airflow")
 
 
 def retry(**changes):
