@@ -59,13 +59,11 @@ def text(value: object) -> str:
 @contextmanager
 def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[subprocess.Popen[str]]:
     """Starts the command, and stops it when the block ends, as it does after Ctrl-C."""
-    path = os.pathsep.join([*os.get_exec_path(), str(binary().parent)])  # uv is beside the binary
     with subprocess.Popen(
         [binary(), *args],
         stdin=subprocess.DEVNULL,
         stdout=stdout,
         stderr=stderr,
-        env={**os.environ, "PATH": path},
         encoding="utf-8",
         errors="replace",
     ) as process:
