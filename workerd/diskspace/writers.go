@@ -237,8 +237,8 @@ func (g *gauge) appThatFilled(dir *writer, writers []*writer) *writer {
 // directory of app's user. New launches of app wait until it returns.
 func (c *Cleaner) stopAndClear(ctx context.Context, g *gauge, culprit, app *writer, writers []*writer) error {
 	reason := g.describeCulprit(culprit)
-	c.log.Warn("stopping the largest writer and removing its files",
-		"app", app.app, "uid", culprit.uid, "reason", reason)
+	c.log.Warn("volume is full; removing the largest writer's files and killing any processes that it has",
+		"app", app.app, "uid", culprit.uid, "processes", len(app.running), "reason", reason)
 	resume := c.dir.PauseLaunches(app.app)
 	defer resume()
 	if err := c.stop(ctx, app, reason); err != nil {
