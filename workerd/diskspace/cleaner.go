@@ -200,20 +200,32 @@ func (c *Cleaner) prune(ctx context.Context) {
 	}
 }
 
-// warnOfForeign logs once for each growth of dirtree.ForeignDir, which only an operator can empty.
+// warnOfForeign logs once for each growth of dirtree.ForeignDir, from which only an operator can return files.
 func (c *Cleaner) warnOfForeign() {
 	count := len(jobfile.Names(c.dir.Root(), dirtree.ForeignDir))
 	if count > c.foreignCount {
-		c.log.Warn("jobs have left other users' directories in their own; return them to their owners or remove them",
-			"dir", filepath.Join(c.dir.Path(), dirtree.ForeignDir), "count", count)
+		c.log.Warn("jobs have left other users' directories in their own; return them to their owners",
+			"dir", filepath.Join(c.dir.Path(), dirtree.ForeignDir), "count", count,
+			"deleted_after", model.FormatDuration(workdir.MaxForeignAge))
 	}
 	c.foreignCount = count
+}
+
+func (c *Cleaner) expireForeign(ctx context.Context) {
+	deleted, err := c.dir.ExpireForeign(ctx, time.Now())
+	for _, dir := range deleted {
+		c.log.Info("deleted another user's directory that a job had left in its own", "dir", dir)
+	}
+	if err != nil {
+		c.log.Warn("failed to delete other users' directories that jobs have left in their own", "err", err)
+	}
 }
 
 // runSlow has its own goroutine, because measuring environments or deleting a home would delay the polls of volumes.
 func (c *Cleaner) runSlow(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.purger.DeleteDiscarded(c.log)
+		c.expireForeign(ctx)
 		c.python.Prune(ctx)
 		select {
 		case <-ctx.Done():

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -19,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/test/testhost"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/purge"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/usertmp"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -142,4 +144,31 @@ func TestCleaner_SetsForeignDirectoryAside(t *testing.T) {
 		x := &writer{dir: string(app), app: app}
 		return newTestCleaner(w, idleApps{}).empty(&gauge{roots: []string{w.Path()}}, x, keepNothing)
 	})
+}
+
+func TestCleaner_DeletesForeignDirectoryAfterAMonth(t *testing.T) {
+	for name, dir := range map[string]string{"work volume": "$HEARTH_LOCAL_DIRS", "other volume": "$SPARK_EXECUTOR_DIRS"} {
+		t.Run(name, func(t *testing.T) {
+			m := testhost.NewMover(t, 5001)
+			w := m.Worker.Dir
+			m.Sh(nil, "touch spared; ln -s $PWD team/proj/link; chown 5003 team/proj/private; touch -d 2001-01-01 team/proj")
+			m.WantSetAside(dir, func(m testhost.Mover) error { return w.RemoveScratch(m.Request.Ref.Job) })
+			cleanAt := func(now time.Time) {
+				synctest.Test(t, func(t *testing.T) {
+					time.Sleep(time.Until(now))
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					c := newTestCleaner(w, idleApps{})
+					c.purger = purge.New(w, nil, nil, nil)
+					c.runSlow(ctx)
+				})
+			}
+			cleanAt(time.Now().AddDate(0, 0, 29))
+			m.WantFound("key", 1)
+			cleanAt(time.Now().AddDate(0, 0, 31))
+			m.WantFound("key", 0)
+			m.WantFound("spared", 1)
+			m.Sh(nil, `test -z "$(find local `+w.Path()+`/.foreign -mindepth 1)"`)
+		})
+	}
 }

@@ -165,16 +165,3 @@ func (w *Dir) removeLocalDir(app model.JobID, dir string) error {
 		return os.Remove(dir)
 	})
 }
-
-// linkForeign links dir, which holds foreign directories on another volume, into the work directory's
-// dirtree.ForeignDir, so that the operator finds it.
-func (w *Dir) linkForeign(dir string) error {
-	if err := w.Root().MkdirAll(dirtree.ForeignDir, 0o700); err != nil {
-		return err
-	}
-	err := w.Root().Symlink(dir, filepath.Join(dirtree.ForeignDir, filepath.Base(dir)))
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	return err
-}
