@@ -27,8 +27,8 @@ const (
 
 // Timings of one run.
 const (
-	// noticeAfter is the delay before explaining why nothing is running, and noticeAgain the repeat
-	// interval.
+	// noticeAfter is the delay before explaining why nothing is running, and noticeAgain the time between
+	// checks for a new reason.
 	noticeAfter = 3 * time.Second
 	noticeAgain = 10 * time.Second
 	// cancelGrace is how long to wait for cancelled tasks to exit, after their kill grace.

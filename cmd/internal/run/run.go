@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/executor/taskapp"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
+	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
@@ -130,6 +131,8 @@ type runner struct {
 	// must not block on stderr. lost counts them and never exceeds the channel's capacity.
 	losses chan string
 	lost   int
+
+	waitNotes logline.Repeats
 }
 
 // spec gives each executor one slot, so that its memory and resources belong to one task at a time.
@@ -328,14 +331,18 @@ func (r *runner) observe(e tasksched.Event) {
 
 // waiting prints why nothing is running yet. It returns false once an executor has connected.
 func (r *runner) waiting(ctx context.Context, stderr io.Writer) bool {
+	var text string
 	switch app, failed := r.drv.App(), r.startFailed.Load(); {
 	case r.ready.Load():
 		return false
 	case failed != nil && time.Since(*failed) < noticeAgain: // the cause has just been printed
 	case app != "":
-		note(stderr, "%s is waiting for executors: %s", app, client.Reason(ctx, r.deps.Client, string(app)))
+		text = fmt.Sprintf("%s is waiting for executors: %s", app, client.Reason(ctx, r.deps.Client, string(app)))
 	default:
-		note(stderr, "waiting for a response from the masters at %s", strings.Join(r.deps.Masters, ", "))
+		text = "waiting for a response from the masters at " + strings.Join(r.deps.Masters, ", ")
+	}
+	if text != "" && r.waitNotes.Allow(text) {
+		note(stderr, "%s", text)
 	}
 	return true
 }

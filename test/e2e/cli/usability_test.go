@@ -75,7 +75,7 @@ func TestSubmit_WaitReturnsPromptly(t *testing.T) {
 	c.Run(t, "kill", string(big)).WantCode(t, 0)
 }
 
-// With no workers, submit reports why it is waiting after 2 s and again 10 s later, then times out.
+// With no workers, submit reports why it is waiting after 2 s, does not repeat that 10 s later, and times out.
 func TestSubmit_ReportsWaitReason(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 1})
@@ -87,10 +87,8 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 		testtier.Timed(t).Errorf("submit gave up after %s, want 14 s", r.Took)
 	}
 	r.WantStderr(t, "WAITING for ")
-	for _, want := range []string{"WAITING for 2s", "WAITING for 12s"} {
-		if !strings.Contains(r.Stderr, want) {
-			testtier.Timed(t).Errorf("stderr does not contain %q: %s", want, r.Stderr)
-		}
+	if !strings.Contains(r.Stderr, "WAITING for 2s") || strings.Count(r.Stderr, "WAITING for ") != 1 {
+		testtier.Timed(t).Errorf("want one report, after 2 s: %s", r.Stderr)
 	}
 }
 

@@ -11,12 +11,10 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
-
-// stallRepeat is the time between reports of a stall that lasts.
-const stallRepeat = time.Minute
 
 // observer is the part of client.Client that diagnoses a stall.
 type observer interface {
@@ -32,11 +30,10 @@ func reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string)
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for delay := firstNotice; retry.Sleep(ctx, delay) == nil; {
-			delay = nextNotice
-			if text := stall(ctx, c, id); text != "" && ctx.Err() == nil {
+		var repeats logline.Repeats
+		for delay := firstNotice; retry.Sleep(ctx, delay) == nil; delay = nextNotice {
+			if text := stall(ctx, c, id); text != "" && ctx.Err() == nil && repeats.Allow(text) {
 				_, _ = fmt.Fprintf(s.Err, "hearth: still waiting for %s: %s\n", id, text)
-				delay = stallRepeat
 			}
 		}
 	})

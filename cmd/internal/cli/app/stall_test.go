@@ -50,7 +50,7 @@ func TestWait_ReportsStalls(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var out strings.Builder
 				stop := reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
-				time.Sleep(90 * time.Second)
+				time.Sleep(3 * time.Minute)
 				stop()
 				if got := out.String(); tc.want == "" && got != "" || tc.want != "" && strings.Count(got, tc.want) != 2 {
 					t.Errorf("got %q, want %q twice", got, tc.want)

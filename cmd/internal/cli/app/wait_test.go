@@ -19,6 +19,7 @@ type fakeWaiter struct {
 	began  time.Time
 	placed time.Duration // 0 = never
 	change time.Duration // how often its record changes; 0 = never
+	first  []string      // the reasons that precede why, one for each request
 	why    api.Why
 	err    error
 }
@@ -50,6 +51,11 @@ func (p *fakeWaiter) Why(ctx context.Context, _ string) (api.Why, error) {
 	if p.err != nil {
 		return api.Why{}, p.err
 	}
+	if len(p.first) > 0 {
+		text := p.first[0]
+		p.first = p.first[1:]
+		return api.Why{Text: text}, nil
+	}
 	return p.why, ctx.Err()
 }
 
@@ -65,17 +71,24 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 		err   error
 	}{
 		{
-			"periodic until timeout",
-			fakeWaiter{why: api.Why{Text: "no workers are registered"}},
-			25 * time.Second,
-			[]string{"2s: no workers are registered", "12s: no workers are registered", "22s: no workers are registered"},
+			"an unchanged reason becomes rare",
+			fakeWaiter{why: api.Why{Text: "no workers"}},
+			10 * time.Minute,
+			[]string{"2s: no workers", "1m2s: no workers", "3m2s: no workers", "7m2s: no workers"},
 			context.DeadlineExceeded,
 		},
 		{
 			"frequent changes",
-			fakeWaiter{why: api.Why{Text: "busy"}, change: 300 * time.Millisecond, placed: 13 * time.Second},
+			fakeWaiter{why: api.Why{Text: "busy"}, change: 300 * time.Millisecond, placed: 63 * time.Second},
 			time.Hour,
-			[]string{"2s: busy", "12s: busy"},
+			[]string{"2s: busy", "1m2s: busy"},
+			nil,
+		},
+		{
+			"a countdown is no new reason",
+			fakeWaiter{first: []string{"retry in 1m5s", "retry in 55s"}, why: api.Why{Text: "busy"}, placed: time.Minute},
+			time.Hour,
+			[]string{"2s: retry in 1m5s", "22s: busy"},
 			nil,
 		},
 		{"placed before first notice", fakeWaiter{why: api.Why{Text: "busy"}, placed: time.Second}, time.Hour, nil, nil},

@@ -14,11 +14,12 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
-// Delays before the first and each further report of why a submission is not placed.
+// Delays before the first and each further check of why a submission is not placed.
 const (
 	firstNotice = 2 * time.Second
 	nextNotice  = 10 * time.Second
@@ -80,6 +81,7 @@ func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id, hint strin
 	started := time.Now()
 	notice := started.Add(firstNotice)
 	var after uint64
+	var repeats logline.Repeats
 	for {
 		watchCtx, cancel := context.WithDeadline(ctx, notice)
 		v, err := c.WaitJob(watchCtx, model.JobID(id), after)
@@ -97,10 +99,13 @@ func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id, hint strin
 		case !due:
 			return v, err
 		}
-		if due {
-			notice = time.Now().Add(nextNotice)
-			_, _ = fmt.Fprintf(out, "hearth: job %s is WAITING for %s: %s\n",
-				id, cmdutil.Span(time.Since(started)), client.Reason(ctx, c, id))
+		if !due {
+			continue
+		}
+		notice = time.Now().Add(nextNotice)
+		waited := time.Since(started)
+		if reason := client.Reason(ctx, c, id); repeats.Allow(reason) {
+			_, _ = fmt.Fprintf(out, "hearth: job %s is WAITING for %s: %s\n", id, cmdutil.Span(waited), reason)
 			if hint != "" {
 				_, _ = fmt.Fprintln(out, "hearth: "+hint)
 				hint = ""
