@@ -1,4 +1,6 @@
+import select
 import subprocess
+import sys
 
 import pytest
 
@@ -74,3 +76,19 @@ def test_giving_up_leaves_the_job_and_no_child(shell_job, children):
     job.kill()
     with pytest.raises(hearth_spark.JobFailedError, match="KILLED"):
         job.wait()
+
+
+def test_a_killed_python_leaves_no_child(shell_job):
+    job = shell_job("exec sleep 600")
+    script = f"""
+import os, signal
+from hearth_spark import _cli
+with _cli.started(["logs", "--follow", "{job.id}"], stdout=1, stderr=2):
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+    with subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE) as python:
+        # The job prints nothing, so the pipe becomes readable only when the command has exited.
+        assert select.select([python.stdout], [], [], 30)[0]
+    assert python.returncode < 0
+    assert job.state in ("WAITING", "RUNNING")
+    job.kill()

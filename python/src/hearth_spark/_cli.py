@@ -57,6 +57,21 @@ def text(value: object) -> str:
 
 
 @contextmanager
+def stopped_with_python(pid: int) -> Iterator[None]:
+    """Sends SIGTERM to a process if Python dies during the block, as a Jupyter kernel does when it is killed.
+
+    A shell waits for the end of a pipe that Python holds open. Unlike PR_SET_PDEATHSIG, this also works on macOS.
+    """
+    with subprocess.Popen(
+        ["/bin/sh", "-c", f"read line; kill {pid}"], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
+    ) as watchdog:
+        try:
+            yield
+        finally:
+            watchdog.kill()
+
+
+@contextmanager
 def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[subprocess.Popen[str]]:
     """Starts the command, and stops it when the block ends, as it does after Ctrl-C."""
     with subprocess.Popen(
@@ -68,7 +83,8 @@ def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[s
         errors="replace",
     ) as process:
         try:
-            yield process
+            with stopped_with_python(process.pid):
+                yield process
         finally:
             process.terminate()
             try:
