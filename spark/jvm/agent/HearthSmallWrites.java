@@ -3,6 +3,7 @@ import org.apache.spark.rdd.RDD;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.NonSQLExpression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.plans.logical.*;
 import org.apache.spark.sql.catalyst.rules.Rule;
@@ -18,8 +19,9 @@ import scala.runtime.BoxedUnit;
 /**
  * The SQL extension that writes a tiny table as a few files, instead of one for each core of the
  * cluster. It adds coalesce(FILES) to a write that is known to be small and fast: one that only
- * selects and filters a small input, with Spark's built-in functions. Any UDF may be slow, and
- * keeps its parallelism. After a shuffle, adaptive execution merges small partitions by itself.
+ * selects and filters a small input, with Spark's built-in functions. Any UDF or subquery may be
+ * slow, and keeps its parallelism. After a shuffle, adaptive execution merges small partitions by
+ * itself.
  */
 public class HearthSmallWrites extends AbstractFunction1 {
   static final int FILES = 4;
@@ -83,7 +85,7 @@ public class HearthSmallWrites extends AbstractFunction1 {
       }
       LogicalPlan input = write.query();
       while (input instanceof Project || input instanceof Filter) {
-        if (UserCode.isIn(input)) {
+        if (UnknownCost.isIn(input)) {
           return false;
         }
         input = (LogicalPlan) HearthReflection.call(input, "child");
@@ -125,18 +127,20 @@ public class HearthSmallWrites extends AbstractFunction1 {
     }
   }
 
-  /** Visits the expressions of one operator, and changes none. */
-  static class UserCode extends AbstractFunction1 {
+  /** Finds UDFs and subqueries among the expressions of one operator, and changes none. */
+  static class UnknownCost extends AbstractFunction1 {
     private boolean found;
 
     static boolean isIn(LogicalPlan operator) {
-      UserCode visitor = new UserCode();
+      UnknownCost visitor = new UnknownCost();
       operator.mapExpressions(visitor);
       return visitor.found;
     }
 
     public Object apply(Object expression) {
-      if (expression instanceof UserDefinedExpression || expression instanceof NonSQLExpression) {
+      if (expression instanceof UserDefinedExpression
+          || expression instanceof NonSQLExpression
+          || expression instanceof SubqueryExpression) {
         found = true;
       }
       ((Expression) expression).mapChildren(this);

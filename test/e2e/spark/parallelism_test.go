@@ -41,6 +41,7 @@ func wantPartitions(t *testing.T, env, command []string, more ...string) {
 	for _, want := range append(more,
 		"range: 8", "small files: 8", "a shuffle keeps a partition for each core: True", "slow UDF: 8 files",
 		"tiny table: 4 files", "tiny list: 4 files", "copy of small files: 4 files", "the user's partitions: 7 files",
+		"subquery: 8 files",
 	) {
 		if !slices.Contains(strings.Split(log, "\n"), want) {
 			t.Errorf("the output lacks %q", want)

@@ -52,6 +52,8 @@ print("tiny table:", files_of(spark.range(200).where("id > 0")), "files")
 print("tiny list:", files_of(spark.createDataFrame([(n,) for n in range(200)], "n long")), "files")
 print("copy of small files:", files_of(small_files), "files")
 print("the user's partitions:", files_of(spark.range(0, 200, 1, 7)), "files")
+with_subquery = spark.sql("SELECT * FROM range(200) a WHERE EXISTS (SELECT 1 FROM range(300) b WHERE b.id > a.id)")
+print("subquery:", files_of(with_subquery), "files")
 
 if "SPARK_REMOTE" not in os.environ:
     sc = spark.sparkContext
