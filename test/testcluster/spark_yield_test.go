@@ -314,8 +314,10 @@ func TestSimSparkConnect_ReplacesOnlyAServerWithoutSessions(t *testing.T) {
 			resp, err := user.StartConnectServer(t.Context(), api.StartConnectServerRequest{Properties: map[string]string{model.SparkPythonProperty: python}})
 			return resp.Job, err
 		}
-		if _, err := start(openSession, "3.12"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), "Python version") {
-			t.Errorf("with a session: got %v, want a conflict that names the difference", err)
+		// hearth_spark.connect() recognizes this text, and then closes its own session.
+		want := "your Spark Connect server " + string(server.id) + " has 1 open session, and differs in: Python version"
+		if _, err := start(openSession, "3.12"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), want) {
+			t.Errorf("with a session: got %v, want a conflict with %q", err, want)
 		}
 		if id, err := start(openSession, ""); err != nil || id != server.id {
 			t.Errorf("with the same properties: got %s, error %v, want %s", id, err, server.id)
