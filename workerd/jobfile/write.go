@@ -3,9 +3,11 @@
 package jobfile
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -77,4 +79,30 @@ func WriteAll(dir string, files []model.File) error {
 		}
 	}
 	return nil
+}
+
+// copyChunk is the number of bytes that are copied between two checks for cancellation.
+const copyChunk = 32 << 20
+
+// Copy copies the file from to a private file below root, which it overwrites, and creates the parent directories.
+// No job may have access to the destination yet. It stops early if ctx is done.
+func Copy(ctx context.Context, from string, root *os.Root, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	if err := root.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	out, err := root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	for n := int64(copyChunk); n == copyChunk && err == nil; {
+		if err = context.Cause(ctx); err == nil {
+			n, err = io.Copy(out, io.LimitReader(in, copyChunk))
+		}
+	}
+	return errors.Join(err, out.Close())
 }

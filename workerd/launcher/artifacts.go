@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -16,11 +14,9 @@ import (
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
-
-// copyChunk is the number of bytes that are copied between two checks for cancellation.
-const copyChunk = 32 << 20
 
 // ErrReclaimed fails a launch whose staged artifact is gone. The application is not at fault.
 var ErrReclaimed = errors.New("the worker removed its copy to free disk space")
@@ -85,34 +81,13 @@ func (s *Stager) StageArtifact(ctx context.Context, lr *wire.LaunchRequest, x mo
 		return err
 	}
 	defer func() { _ = root.Remove(part) }() // otherwise it goes with the application
-	if err := copyFile(ctx, cached, root.Root, part); err != nil {
+	if err := jobfile.Copy(ctx, cached, root.Root, part); err != nil {
 		return err
 	}
 	if err := root.Rename(part, path); err != nil {
 		return err
 	}
 	return errors.Join(root.Chmod(path, mode), root.Chtimes(path, s.stagedAt, s.stagedAt))
-}
-
-func copyFile(ctx context.Context, from string, root *os.Root, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	if err := root.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-		return err
-	}
-	out, err := root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	for n := int64(copyChunk); n == copyChunk && err == nil; {
-		if err = context.Cause(ctx); err == nil {
-			n, err = io.Copy(out, io.LimitReader(in, copyChunk))
-		}
-	}
-	return errors.Join(err, out.Close())
 }
 
 // PlaceArtifacts links the staged artifacts of lr into its directory. It must follow CreateTemp and Prepare.

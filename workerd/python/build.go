@@ -69,7 +69,7 @@ func IsBuild(key string) bool { return strings.HasPrefix(key, workdir.PythonDir+
 
 // newBuild prepares to run c with the account, sandbox and limits of lr. wheels has the path of each of c.Wheels.
 func (b *Builder) newBuild(
-	lr *wire.LaunchRequest, user *account.Account, c uv.Command, wheels ...string,
+	ctx context.Context, lr *wire.LaunchRequest, user *account.Account, c uv.Command, wheels ...string,
 ) (*build, error) {
 	if slices.Contains(c.Argv, b.Tool.Path) { // a command without uv only lists the host's packages
 		if err := checkWheels(b.Accounts, b.Tool.Index); err != nil {
@@ -86,7 +86,7 @@ func (b *Builder) newBuild(
 		uvCache: filepath.Join(workdir.PythonDir, uvCache),
 	}
 	run.release = b.Cache.Hold(lr.Ref, run.entry, run.uvCache)
-	if err := b.createDirs(run, user, c, wheels); err != nil {
+	if err := b.createDirs(ctx, run, user, c, wheels); err != nil {
 		run.close()
 		return nil, err
 	}
@@ -103,7 +103,9 @@ func (run *build) paths() (cwd, temp, uvCache string) {
 }
 
 // createDirs creates the paths of a build, and writes the files of c.
-func (b *Builder) createDirs(run *build, user *account.Account, c uv.Command, wheels []string) error {
+func (b *Builder) createDirs(
+	ctx context.Context, run *build, user *account.Account, c uv.Command, wheels []string,
+) error {
 	cwd, temp, uvCache := run.paths()
 	var files []model.File
 	for name, text := range c.Files {
@@ -115,7 +117,8 @@ func (b *Builder) createDirs(run *build, user *account.Account, c uv.Command, wh
 	// The user cannot enter the entry before MkdirPrivate, so root can safely write in cwd until then.
 	err := errors.Join(b.Accounts.Provision(user), os.MkdirAll(cwd, 0o700), jobfile.WriteAll(cwd, files))
 	for i, w := range c.Wheels {
-		err = errors.Join(err, copyWheel(wheels[i], filepath.Join(cwd, w.File)))
+		to := filepath.Join(run.entry, OwnersDir, w.File)
+		err = errors.Join(err, jobfile.Copy(ctx, wheels[i], b.Cache.dir.Root().Root, to))
 	}
 	err = errors.Join(err, user.Give(cwd))
 	for _, own := range []string{temp, uvCache} {
@@ -127,20 +130,6 @@ func (b *Builder) createDirs(run *build, user *account.Account, c uv.Command, wh
 		}
 	}
 	return err
-}
-
-func copyWheel(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = out.ReadFrom(in)
-	return errors.Join(err, out.Close())
 }
 
 // startRequest returns the request that makes the supervisor run c.
@@ -216,7 +205,7 @@ func (p *preparation) runUV(ctx context.Context, c uv.Command, succeeded func(*b
 		defer unpin()
 		wheels = append(wheels, path)
 	}
-	run, err := p.builder.newBuild(p.Request, p.User, c, wheels...)
+	run, err := p.builder.newBuild(ctx, p.Request, p.User, c, wheels...)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func TestPreparePython_RefusesWheelsThatJobsCanChange(t *testing.T) {
 			builder := &Builder{Config: Config{Tool: tool, Accounts: l.Accounts, Cache: NewCache(nil, l.Dir, 0, nil)}}
 			m.Sh(nil, "umask 022; mkdir wheels; touch wheels/a.whl; "+change)
 			o := &wire.LaunchRequest{Ref: model.ExecutorRef{Job: testhost.App(1)}, Owner: "ann"}
-			b, err := builder.newBuild(o, m.Account(l.Accounts, "ann"), uv.Command{Argv: []string{tool.Path}})
+			b, err := builder.newBuild(t.Context(), o, m.Account(l.Accounts, "ann"), uv.Command{Argv: []string{tool.Path}})
 			if err == nil {
 				b.close()
 			}
