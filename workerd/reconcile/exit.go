@@ -65,8 +65,8 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 		r.Reason = e.memoryReason(x)
 	case x.TooManyProcesses > 0:
 		r.State, r.Cause, r.ReasonCode = model.ExecutorFailed, model.CauseApp, model.ReasonOverLimit
-		r.Reason = fmt.Sprintf("stopped at its limit of %d processes and threads; start fewer, or raise %s",
-			x.TooManyProcesses, e.sizeSetting("cores"))
+		r.Reason = fmt.Sprintf("killed because it reached its limit of %d processes and threads; "+
+			"start fewer processes, or raise %s to get a higher limit", x.TooManyProcesses, e.sizeSetting("cores"))
 	case x.Signal != 0:
 		r.State, r.Cause = model.ExecutorFailed, model.CauseApp
 		r.Reason = fmt.Sprintf("terminated by signal %d (%s)", x.Signal, unix.SignalName(unix.Signal(x.Signal)))

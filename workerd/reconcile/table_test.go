@@ -191,11 +191,11 @@ func TestExitReport_NamesLimitAndSetting(t *testing.T) {
 		kind model.Kind
 		exit supervisor.Exit
 	}{
-		"1500 MiB and was allocated 600 MiB; raise --memory":             {model.KindBatch, short},
-		"raise spark.executor.memory, or spark.executor.memoryOverhead ": {model.KindSpark, short},
-		"raise spark.driver.memory, or spark.driver.memoryOverhead ":     {model.KindDriver, short},
-		"900 MiB; raise HEARTH_MEMORY_LIMIT":                             {model.KindSpark, supervisor.Exit{OOMKilled: true, OOMLimitMiB: 900}},
-		"4096 processes and threads; start fewer, or raise --cores":      {model.KindBatch, supervisor.Exit{TooManyProcesses: 4096}},
+		"1500 MiB and was allocated 600 MiB; raise --memory":                  {model.KindBatch, short},
+		"raise spark.executor.memory, or spark.executor.memoryOverhead ":      {model.KindSpark, short},
+		"raise spark.driver.memory, or spark.driver.memoryOverhead ":          {model.KindDriver, short},
+		"900 MiB; raise HEARTH_MEMORY_LIMIT":                                  {model.KindSpark, supervisor.Exit{OOMKilled: true, OOMLimitMiB: 900}},
+		"4096 processes and threads; start fewer processes, or raise --cores": {model.KindBatch, supervisor.Exit{TooManyProcesses: 4096}},
 	} {
 		e := &executor{kind: c.kind, spark: c.kind != model.KindBatch, memoryMiB: 600}
 		if got := e.exitReport(c.exit); got.State != model.ExecutorFailed || got.ReasonCode != model.ReasonOverLimit || !strings.Contains(got.Reason, want) {
