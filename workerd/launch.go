@@ -148,16 +148,9 @@ func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
 // the executor is reported as LOST.
 func (l *launching) checkFreeSpace(ctx context.Context) error {
 	// On a busy host the check can outlast the leader's launch deadline, which would count against the job.
-	waiting, checked := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	reporter.Go(func() {
-		for retry.Sleep(waiting, progressInterval) == nil {
-			_ = l.do(waiting, func() { l.table.FetchProgress(l.ref, "waiting for the worker's disk") })
-		}
-	})
+	stop := l.reportProgress(ctx, progressInterval, func() string { return "waiting for the worker's disk" })
 	err := l.checkDisks(checkSpace)
-	checked()
-	reporter.Wait()
+	stop()
 	if errors.Is(err, errUnresponsive) {
 		err = l.awaitDisks(ctx, err)
 	}
@@ -257,7 +250,8 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 	ctx, kill := context.WithCancelCause(ctx)
 	defer kill(nil)
 	var current atomic.Pointer[model.Artifact] // nil while a file is copied
-	l.background.Go(func() { l.reportProgress(ctx, &current) })
+	stop := l.reportProgress(ctx, progressInterval, l.artifactProgress(&current))
+	defer stop()
 	l.background.Go(func() { l.watchKill(ctx, l.ref, func() { kill(reconcile.ErrKilledDuringFetch) }) })
 	for _, x := range l.request.Spec.Artifacts {
 		current.Store(&x)
@@ -302,10 +296,27 @@ func (l *launching) Download(ctx context.Context, x model.Artifact) (path string
 	return l.artifacts.Upload(ctx, x, owner, masters, onMiss)
 }
 
-// reportProgress reports progress every progressInterval, which extends the leader's launch deadline.
-// Verifying and copying large files count as progress, but a stalled download does not.
-func (l *launching) reportProgress(ctx context.Context, current *atomic.Pointer[model.Artifact]) {
-	for reported := ""; retry.Sleep(ctx, progressInterval) == nil; {
+// reportProgress reports the text of describe in the background, after the delay first and then every
+// progressInterval. Each report extends the leader's launch deadline. An empty text means that there was no progress.
+// stop waits for a report that is in flight.
+func (l *launching) reportProgress(ctx context.Context, first time.Duration, describe func() string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for delay := first; retry.Sleep(ctx, delay) == nil; delay = progressInterval {
+			if text := describe(); text != "" {
+				_ = l.do(ctx, func() { l.table.FetchProgress(l.ref, text) })
+			}
+		}
+	})
+	return func() { cancel(); reporter.Wait() }
+}
+
+// artifactProgress returns a function for reportProgress. Verifying and copying large files count as progress, but a
+// stalled download does not.
+func (l *launching) artifactProgress(current *atomic.Pointer[model.Artifact]) func() string {
+	reported := ""
+	return func() string {
 		text := "copying artifacts"
 		if x := current.Load(); x != nil {
 			got, size, inFlight := l.artifacts.Progress(*x, l.request.Owner)
@@ -313,13 +324,11 @@ func (l *launching) reportProgress(ctx context.Context, current *atomic.Pointer[
 			if !inFlight {
 				text = "verifying artifact " + x.Name
 			} else if got == 0 || text == reported {
-				continue
+				return ""
 			}
 		}
 		reported = text
-		if l.do(ctx, func() { l.table.FetchProgress(l.ref, text) }) != nil {
-			return
-		}
+		return text
 	}
 }
 

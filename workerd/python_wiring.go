@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/python/uv"
@@ -54,12 +53,8 @@ func (l *launching) activatePython(context.Context) error {
 func (l *launching) WatchBuild(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, kill := context.WithCancelCause(ctx)
 	l.background.Go(func() { l.watchKill(ctx, l.ref, func() { kill(reconcile.ErrKilledDuringFetch) }) })
-	l.background.Go(func() { // each report extends the leader's launch deadline
-		for delay := killPollInterval; retry.Sleep(ctx, delay) == nil; delay = progressInterval {
-			_ = l.do(ctx, func() { l.table.FetchProgress(l.ref, model.PreparingPython) })
-		}
-	})
-	return ctx, func() { kill(nil) }
+	stopReports := l.reportProgress(ctx, killPollInterval, func() string { return model.PreparingPython })
+	return ctx, func() { kill(nil); stopReports() }
 }
 
 // PythonLock implements python.Agent.
