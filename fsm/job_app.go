@@ -114,8 +114,12 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	if changed && !app.Spec.Kind.HasDriver() { // a driver scales its application all the time
 		t.auditLine(c, "set targets", string(app.ID))
 	}
+	hadPeer := app.Live[model.ProfileDefault] > 0
 	for _, id := range p.GetKill() {
 		t.killProcess(refOf(p.GetApp(), id), "released by the driver")
+	}
+	if app.Draining > 0 && hadPeer && app.Live[model.ProfileDefault] == 0 {
+		app.PeerReleased = true
 	}
 	return Result{Job: app.ID}
 }

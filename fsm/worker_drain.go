@@ -64,6 +64,7 @@ func (t *tx) decommission(id model.WorkerID, d *model.Drain) {
 			t.killDrained(e.Ref(), drainReason(d)+"; a singleton is stopped before it is replaced")
 		case policy.Drain != model.DrainFinish:
 			t.moveProcess(e, model.ExecutorDecommissioning, drainReason(d))
+			t.editJob(t.jobOf(e)).PeerReleased = false
 		}
 	}
 }

@@ -418,3 +418,39 @@ func TestDrain_OnlyDrainedSparkWantsPeer(t *testing.T) {
 		t.Errorf("a drained task runner wants %d executors, want 0", got)
 	}
 }
+
+// Spark releases the idle peer while the drained executor finishes a long task.
+func TestDrain_ReleasedPeerIsNotRelaunched(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(3, 8)
+	app := w.must(regApp(sparkSpec())).Job
+	check := func(when string, want int) {
+		t.Helper()
+		if got := model.Unmet(w.app(app), model.ProfileDefault); got != want {
+			t.Fatalf("%s: it lacks %d executors, want %d", when, got, want)
+		}
+	}
+	release := func(id int) {
+		c := targets(app, 0, 0)
+		c.GetSetTargets().Kill = []int32{int32(id)}
+		w.must(c)
+	}
+	w.must(targets(app, 0, 2))
+	w.running(app, "w1")
+	idle := w.running(app, "w1")
+	w.must(drain(model.Drain{}, "w1"))
+	release(idle)
+	check("after the release of a drained executor", 1)
+
+	release(w.running(app, "w2"))
+	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
+		t.Fatal(err)
+	}
+	check("after the release of the peer", 0)
+
+	w.must(targets(app, 0, 1))
+	w.running(app, "w2")
+	w.must(targets(app, 0, 0))
+	w.must(drain(model.Drain{}, "w2"))
+	check("after another drain", 1)
+}

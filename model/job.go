@@ -250,7 +250,10 @@ type Job struct {
 	CoresLeaving int
 	// Draining counts the executors that are DECOMMISSIONING because of a drain, and not preempted.
 	Draining int
-	Excluded []Exclusion
+	// PeerReleased is set if the driver has released its last live executor during a drain. The drain then adds no
+	// further executor, which the driver would only release again. The next executor that is drained clears it.
+	PeerReleased bool
+	Excluded     []Exclusion
 
 	// The following fields are for cluster-mode drivers.
 

@@ -5,7 +5,8 @@ import (
 )
 
 // Wanted returns the desired number of live executors for a profile: its target, capped at the
-// remaining completions, less the singletons that are still stopping. A drain can raise Spark's 0 to 1.
+// remaining completions, less the singletons that are still stopping.
+// While an executor of a Spark application is draining, a target of 0 counts as 1, until Job.PeerReleased is set.
 // The result is never negative, and MaxExecutors means unlimited. The FSM rejects placements beyond it.
 func Wanted(a *Job, profile int) int {
 	target, ok := a.Targets[profile]
@@ -17,7 +18,8 @@ func Wanted(a *Job, profile int) int {
 	}
 	// With dynamic allocation, Spark's target is 0 unless tasks wait, even if its executors are in use.
 	// A drained executor still needs a peer that takes over its blocks and the next tasks.
-	if a.Draining > 0 && profile == ProfileDefault && a.Spec.Policy().Drain == DrainDecommission {
+	needsPeer := a.Draining > 0 && !a.PeerReleased
+	if needsPeer && profile == ProfileDefault && a.Spec.Policy().Drain == DrainDecommission {
 		target = max(target, 1)
 	}
 	if c := a.Spec.Completions; c > 0 && profile == ProfileDefault {

@@ -337,6 +337,7 @@ func JobFromProto(source *v1.Job) *model.Job {
 		modelJob.Batch = pReplogv1BatchProgressToPModelBatchProgress((*source).Batch)
 		modelJob.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelJob.Draining = decodeInt32((*source).Draining)
+		modelJob.PeerReleased = (*source).PeerReleased
 		if (*source).Excluded != nil {
 			modelJob.Excluded = make([]model.Exclusion, len((*source).Excluded))
 			for l := 0; l < len((*source).Excluded); l++ {
@@ -418,6 +419,7 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.CoresLeaving = encodeInt32((*source).CoresLeaving)
 		replogv1Job.Stopping = encodeInt32((*source).Stopping)
 		replogv1Job.Draining = encodeInt32((*source).Draining)
+		replogv1Job.PeerReleased = (*source).PeerReleased
 		replogv1Job.ContextStopped = (*source).ContextStopped
 		replogv1Job.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Job.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs

@@ -2541,8 +2541,9 @@ type Job struct {
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	// The number of unfinished executors that are not live.
-	Stopping int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	Draining int32 `protobuf:"varint,36,opt,name=draining,proto3" json:"draining,omitempty"`
+	Stopping     int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Draining     int32 `protobuf:"varint,36,opt,name=draining,proto3" json:"draining,omitempty"`
+	PeerReleased bool  `protobuf:"varint,37,opt,name=peer_released,json=peerReleased,proto3" json:"peer_released,omitempty"`
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
@@ -2824,6 +2825,13 @@ func (x *Job) GetDraining() int32 {
 		return x.Draining
 	}
 	return 0
+}
+
+func (x *Job) GetPeerReleased() bool {
+	if x != nil {
+		return x.PeerReleased
+	}
+	return false
 }
 
 func (x *Job) GetContextStopped() bool {
@@ -6376,7 +6384,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xc7\x0f\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xec\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6413,7 +6421,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vquarantined\x18\x1d \x01(\bR\vquarantined\x12#\n" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
 	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12\x1a\n" +
-	"\bdraining\x18$ \x01(\x05R\bdraining\x12'\n" +
+	"\bdraining\x18$ \x01(\x05R\bdraining\x12#\n" +
+	"\rpeer_released\x18% \x01(\bR\fpeerReleased\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
