@@ -193,37 +193,46 @@ func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
 		c.AwaitIdle(t)
 		d.Finish(t, c)
 
-		// An idle application asks for no executor, but gets one for its blocks to migrate to.
-		d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
-			"spark.dynamicAllocation.maxExecutors":        "1",
-			"spark.dynamicAllocation.executorIdleTimeout": "60s",
-		})
-		d.Eval(t, countedShuffle(t))
-		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
-		d.Want(t, "cached.sum()", "45")
-		e2e.Eventually(t, e2e.SparkWithin, "Spark asks for no executor", func() string {
-			if target := c.Describe(t, d.App).Target; target != 0 {
-				return fmt.Sprintf("the target is %d", target)
+		// A static application has a replacement for its blocks to migrate to even while it is idle. A dynamic one
+		// then asks for no executor, but the drain gives it one.
+		for _, dynamic := range []bool{false, true} {
+			t.Logf("dynamic allocation: %t", dynamic)
+			d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
+				"spark.dynamicAllocation.enabled":             strconv.FormatBool(dynamic),
+				"spark.dynamicAllocation.maxExecutors":        "1",
+				"spark.dynamicAllocation.executorIdleTimeout": "60s",
+			})
+			d.Eval(t, countedShuffle(t))
+			d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
+			d.Want(t, "cached.sum()", "45")
+			if dynamic {
+				e2e.Eventually(t, e2e.SparkWithin, "Spark asks for no executor", func() string {
+					if target := c.Describe(t, d.App).Target; target != 0 {
+						return fmt.Sprintf("the target is %d", target)
+					}
+					return ""
+				})
 			}
-			return ""
-		})
-		old := e2e.RunningExecutors(c.Describe(t, d.App))[0]
-		c.Run(t, "worker", "drain", string(old.Worker)).WantCode(t, 0)
-		e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
-			v := c.Describe(t, d.App)
-			e := v.Executors[slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.ID == old.ID })]
-			if e.Terminal && e.State != model.ExecutorExited {
-				t.Fatalf("it is %s (%s), want EXITED", e.State, e.Reason)
-			}
-			if !e.Terminal {
-				return "it is " + string(e.State)
-			}
-			return ""
-		})
-		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
-		d.Want(t, "cached.sum()", "45")
-		d.Want(t, "runs()", "3")
-		d.Finish(t, c)
+			old := e2e.RunningExecutors(c.Describe(t, d.App))[0]
+			c.Run(t, "worker", "drain", string(old.Worker)).WantCode(t, 0)
+			e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
+				v := c.Describe(t, d.App)
+				e := v.Executors[slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.ID == old.ID })]
+				if e.Terminal && e.State != model.ExecutorExited {
+					t.Fatalf("it is %s (%s), want EXITED", e.State, e.Reason)
+				}
+				if !e.Terminal {
+					return "it is " + string(e.State)
+				}
+				return ""
+			})
+			d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
+			d.Want(t, "cached.sum()", "45")
+			d.Want(t, "runs()", "3")
+			d.Finish(t, c)
+			c.Run(t, "worker", "undrain", string(old.Worker)).WantCode(t, 0)
+			c.AwaitIdle(t)
+		}
 	})
 }
 
