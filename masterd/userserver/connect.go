@@ -123,8 +123,7 @@ func (c connectCluster) Server(id model.JobID) connect.Server {
 	attempt, running := v.Attempt(d)
 	worker, known := v.Worker(d.Worker)
 	app := connectApp(v, id)
-	exiting := app != nil && app.ContextStopped
-	if !running || !known || exiting {
+	if !running || !known || exiting(app) {
 		return connect.Server{} // calls wait for its replacement
 	}
 	age := time.Duration(c.msSince(attempt.PlacedTick)) * time.Millisecond
@@ -164,6 +163,9 @@ func connectApp(v *fsm.View, id model.JobID) (app *model.Job) {
 	})
 	return app
 }
+
+// exiting reports whether a Spark Connect server has stopped Spark. app is the result of connectApp.
+func exiting(app *model.Job) bool { return app != nil && app.ContextStopped }
 
 // readyForCalls reports whether a Spark Connect server has registered its application, and no longer waits
 // for its first executor. app is the result of connectApp.

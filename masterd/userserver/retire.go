@@ -23,18 +23,20 @@ const (
 	pauseFactor = 10
 	// historyQueueTimeout retires a History Server that is not placed. A page that still waits starts another.
 	historyQueueTimeout = 30 * time.Minute
-	// exitGrace is the time that a server which has stopped Spark gets to exit, from its last executor's exit.
+	// exitGrace is the time that a server which has stopped Spark gets to exit. A new leader starts it again.
 	exitGrace = time.Minute
 
 	reasonDraining  = "its worker is draining"
 	reasonNoRelease = "no worker in service has its Spark release"
+	reasonHungExit  = "it stopped Spark, but did not exit"
 )
 
-// Retire is the leader loop that kills the servers which are stranded or have yielded to waiting work. It
-// returns nil when ctx is canceled.
+// Retire is the leader loop that kills the servers which are stranded, hang on exit, or have yielded to
+// waiting work. It returns nil when ctx is canceled.
 func (m *Manager) Retire(ctx context.Context) error {
 	enabled := m.cfg.ServesConnect || m.cfg.ServesHistory
 	pause := checkInterval
+	var exitingSince map[model.JobID]time.Time
 	for enabled && retry.Sleep(ctx, pause) == nil {
 		v := m.deps.View()
 		began := time.Now()
@@ -42,12 +44,20 @@ func (m *Manager) Retire(ctx context.Context) error {
 		pause = max(checkInterval, pauseFactor*time.Since(began))
 
 		var kills []*replogv1.Command
+		stillExiting := map[model.JobID]time.Time{}
 		for _, d := range serverDrivers(v) {
 			reason := cmp.Or(m.activity.of(d.ID).Yielded, yieldUnasked[d.ID], m.strandedReason(v, d))
+			if exiting(connectApp(v, d.ID)) {
+				stillExiting[d.ID] = cmp.Or(exitingSince[d.ID], began)
+				if began.Sub(stillExiting[d.ID]) >= exitGrace {
+					reason = reasonHungExit
+				}
+			}
 			if reason != "" {
 				kills = append(kills, retireCommand(d.ID, reason))
 			}
 		}
+		exitingSince = stillExiting
 		if len(kills) == 0 {
 			continue
 		}
@@ -86,9 +96,8 @@ func (m *Manager) connectStrandedReason(v *fsm.View, d *model.Job) string {
 		return ""
 	}
 	app := connectApp(v, d.ID)
-	exiting := app != nil && app.ContextStopped
-	if exiting && m.msSince(model.WaitingSince(app)) < exitGrace.Milliseconds() {
-		return "" // a kill would turn FINISHED into KILLED
+	if exiting(app) {
+		return "" // a kill would turn FINISHED into KILLED, so Retire waits for exitGrace
 	}
 	reason := leaveReason(v, d, app)
 	if !readyForCalls(d, app) {

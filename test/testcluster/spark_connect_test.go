@@ -379,6 +379,17 @@ func TestSimSparkConnect_SparesServerThatIsExiting(t *testing.T) {
 	})
 }
 
+func TestSimSparkConnect_KillsServerThatHangsOnExit(t *testing.T) {
+	withServingConnect(t, func(_ *testing.T, c *testcluster.Cluster, d *model.Job, _ *connectServer, spark *sparkDriver) {
+		app := spark.awaitApp(time.Second)
+		time.Sleep(30 * time.Second) // the time without executors does not count
+		spark.stop(app)
+		time.Sleep(50 * time.Second)
+		awaitDriver(c, d.ID, driverstate.Running, 1, time.Second)
+		awaitDriver(c, d.ID, driverstate.Killed, 1, 20*time.Second)
+	})
+}
+
 func TestSimSparkConnect_FailsJobsOnlyWithoutProspect(t *testing.T) {
 	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, _ *model.Job, server *connectServer, spark *sparkDriver) {
 		if _, err := c.Client().SubmitJob(t.Context(), model.JobSpec{
