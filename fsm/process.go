@@ -209,7 +209,9 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	if rep.PID > 0 && e.PID != rep.PID {
 		t.editProcess(e).PID = rep.PID
 	}
-	t.lockPython(e, rep.PythonLock)
+	if refused := t.lockPython(e, rep.PythonLock); refused {
+		return
+	}
 	// Progress, such as that of a download, restarts the launch timeout.
 	stillLaunching := rep.State == model.ExecutorLaunching && e.State == rep.State
 	advanced := rep.Progress != 0 && rep.Progress != e.Progress
