@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/raftnode/transport"
 )
 
 func TestSimConfirmCurrent_WaitsForQueuedProposalsAndWritesNothing(t *testing.T) {
@@ -33,6 +34,36 @@ func TestSimConfirmCurrent_WaitsForQueuedProposalsAndWritesNothing(t *testing.T)
 		}
 		if err := r.standbyOf(lead).node.ConfirmCurrent(t.Context()); !errors.Is(err, model.ErrNotLeader) {
 			t.Errorf("a standby got %v, want ErrNotLeader", err)
+		}
+	})
+}
+
+func TestSimConfirmCurrent_WaitsForTheEntryBeforeOneThatTimedOut(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newRig(t, seed, 3, nil)
+		defer r.stop()
+		lead := r.leader()
+		before := r.propose("first").Index
+		betweenChecks := time.Now().Truncate(storeCheckInterval).Add(3 * storeCheckInterval / 2)
+		time.Sleep(time.Until(betweenChecks))
+		r.setDisk(func(m *member, _ string) error {
+			if m == lead {
+				time.Sleep(transport.RPCTimeout + 2*time.Millisecond) // ends before the watchdog's next check
+			} else {
+				time.Sleep(2 * time.Second)
+			}
+			return nil
+		})
+		defer r.setDisk(nil)
+		var slow sync.WaitGroup
+		defer slow.Wait()
+		slow.Go(func() { _, _ = lead.node.Propose(t.Context(), command("slow")) })
+		time.Sleep(time.Millisecond)
+		if _, err := lead.node.Propose(t.Context(), command("late")); !errors.Is(err, model.ErrOverloaded) {
+			t.Fatalf("got %v, want ErrOverloaded", err)
+		}
+		if err := lead.node.ConfirmCurrent(t.Context()); err != nil || lead.node.AppliedIndex() == before {
+			t.Errorf("got %v at index %d, want success after the slow entry", err, lead.node.AppliedIndex())
 		}
 	})
 }

@@ -154,7 +154,7 @@ func shallowCopy(cmd *replogv1.Command) *replogv1.Command {
 // while earlier entries are in flight, so no timer is needed.
 func (n *Node) collect() {
 	inflight := make(chan struct{}, n.cfg.MaxInflight)
-	var lastDelivered <-chan struct{} // of the latest entry
+	var lastDelivered <-chan struct{} // closed when the latest entry and all earlier ones are delivered
 	for {
 		select {
 		case inflight <- struct{}{}:
@@ -182,13 +182,16 @@ func (n *Node) collect() {
 			}(lastDelivered)
 			continue
 		}
-		began, delivered := time.Now(), make(chan struct{})
+		began, previous, delivered := time.Now(), lastDelivered, make(chan struct{})
 		lastDelivered = delivered
 		future := n.append(entry)
 		batch = n.respondEarly(batch, entry)
 		go func() {
 			defer n.calls.leave()
 			n.deliver(batch, future, began)
+			if previous != nil {
+				<-previous // an entry that Raft has refused is delivered before the earlier ones
+			}
 			close(delivered)
 			<-inflight
 		}()
