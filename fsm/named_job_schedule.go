@@ -275,12 +275,13 @@ func extendDueSpan(j *model.NamedJob, due int64) {
 	}
 }
 
-// addDueSpan adds a span to j.DueSpans, unless an existing span covers it.
+// addDueSpan adds a span to j.DueSpans, unless an existing span covers it. It replaces the spans that it covers.
 func addDueSpan(j *model.NamedJob, span model.Span) {
-	covers := func(s model.Span) bool { return s.Contains(span.FirstWall) && s.Contains(span.LastWall) }
-	if slices.ContainsFunc(j.DueSpans, covers) {
+	covers := func(a, b model.Span) bool { return a.Contains(b.FirstWall) && a.Contains(b.LastWall) }
+	if slices.ContainsFunc(j.DueSpans, func(s model.Span) bool { return covers(s, span) }) {
 		return
 	}
+	j.DueSpans = slices.DeleteFunc(j.DueSpans, func(s model.Span) bool { return covers(span, s) })
 	j.DueSpans = append(j.DueSpans, span)
 	slices.SortStableFunc(j.DueSpans, func(a, b model.Span) int { return cmp.Compare(a.FirstWall, b.FirstWall) })
 	if len(j.DueSpans) > model.MaxDueSpans {

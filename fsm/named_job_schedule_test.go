@@ -491,3 +491,12 @@ func scriptSchedule(w *world) {
 	w.must(changedAt(dueAt(0), setSchedule(nightlyDriver(), 0, dueAt(1))))
 	w.must(w.runNightly(1)) // it has already run
 }
+
+func TestAddDueSpan_DropsTheSpansThatItCovers(t *testing.T) {
+	t.Parallel()
+	j := &model.NamedJob{DueSpans: []model.Span{{FirstWall: 1, LastWall: 2}, {FirstWall: 7, LastWall: 8}}}
+	addDueSpan(j, model.Span{FirstWall: 1, LastWall: 5})
+	if want := []model.Span{{FirstWall: 1, LastWall: 5}, {FirstWall: 7, LastWall: 8}}; !slices.Equal(j.DueSpans, want) {
+		t.Errorf("got %v, want %v", j.DueSpans, want)
+	}
+}
