@@ -184,7 +184,7 @@ func (t *tx) recordNoRun(j *model.NamedJob, entry model.Run) {
 	}
 	reason := entry.Reason
 	if entry.DueCount > 1 {
-		reason = fmt.Sprintf("%d due times in a row had no run: %s", entry.DueCount, reason)
+		reason = fmt.Sprintf("%d scheduled runs in a row did not start: %s", entry.DueCount, reason)
 	}
 	t.reportTrouble(j, model.JobEvent{
 		Kind: model.EventSkipped, Webhook: j.Notify, Reason: reason, ScheduledTime: model.RFC3339(entry.Due.FirstWall),
