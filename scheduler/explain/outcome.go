@@ -62,8 +62,15 @@ func (x *Explainer) earlierFailure(d *model.Job) []api.WhyReason {
 	if d.Finished[0].ID > 1 {
 		first = "had its earliest failure that is still on record"
 	}
-	what := fmt.Sprintf("%s in attempt %d of %d, at %s: %s",
-		first, e.ID, d.Attempt, model.FormatTime(e.EndedWall), e.Reason)
+	attempts := len(d.Finished) // not d.Attempt, because a restore skips a million IDs
+	for _, n := range d.FinishedCount {
+		attempts += n
+	}
+	which := fmt.Sprintf("attempt %d", e.ID)
+	if int(e.ID) <= attempts {
+		which += fmt.Sprintf(" of %d", attempts)
+	}
+	what := fmt.Sprintf("%s in %s, at %s: %s", first, which, model.FormatTime(e.EndedWall), e.Reason)
 	return []api.WhyReason{x.processReason(api.WhyFirstFailure, e, what)}
 }
 

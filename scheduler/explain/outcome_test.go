@@ -116,6 +116,12 @@ func TestOutcome_NamesTheFirstFailedAttempt(t *testing.T) {
 	if want := `^the driver on w1 failed for the first time in attempt 2 of 4, .*hearth logs driver-1/2`; !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+
+	d.Attempt, d.Finished[3].ID = 1_000_004, 1_000_004 // a restore skips IDs
+	got = join(New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(d).Reasons)
+	if want := "in attempt 2 of 4,"; !strings.Contains(got, want) {
+		t.Errorf("after a restore: got %q, want %q", got, want)
+	}
 }
 
 // The driver has seen a task fail in executor 1, but executor 0 has exited first.
