@@ -30,7 +30,9 @@ type Executor struct {
 	Leaving bool
 	// PreemptTick is the end of a preempted executor's grace, on the cluster clock. It is 0 for others.
 	PreemptTick int64
-	// ReservedTick is when its job reserved or preempted for the process, or 0. It counts as started then.
+	// ReservedTick is when the process got its place in line, on the cluster clock: the start of its job's
+	// reservation, or else the time of the claim that made its hold. It is 0 if there was neither. Preemption
+	// treats the process as started at that time.
 	ReservedTick int64
 	// Shielded is set if the process was placed on a hold with a ReservedTick. It then yields only to a higher
 	// priority or an older reservation.

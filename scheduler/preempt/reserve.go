@@ -98,9 +98,12 @@ func (s *Search) borrowersOf(req *request) []*model.Executor {
 }
 
 // canPreempt reports whether a reservation with the given priority can count on preempting a process:
-// it has a lower priority or is a borrower, and is not exempt.
+// it has a lower priority or is a borrower, and is not exempt. A driver never preempts the live
+// processes of its own user in its queue.
 func (s *Search) canPreempt(req *request, priority int, p *jobProcess) bool {
-	if !p.Claimable() || fairshare.Exempt(p.job, p.queue, priority) || !s.trial.Eligible(&req.Demand, p.Executor) {
+	// Eligible accepts an exempt driver that is already being killed, but a reservation does not count on that.
+	stoppingExempt := !p.State.Live() && fairshare.Exempt(p.job, p.queue, priority)
+	if stoppingExempt || !s.trial.Eligible(&req.Demand, p.Executor) {
 		return false
 	}
 	return p.queue.Priority < priority || s.trial.MayRecall(&req.Demand, p.Executor)
