@@ -219,9 +219,7 @@ func (h *Handler) limited(slots *limit.Pool, f handlerFunc) http.Handler {
 // limitedTaking is like limited for a request that takes n slots.
 func (h *Handler) limitedTaking(slots *limit.Pool, n int, f handlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
-		defer cancel()
-		release, err := slots.Wait(ctx, limit.UserFrom(ctx), n)
+		release, err := slots.WaitBriefly(r.Context(), limit.UserFrom(r.Context()), n)
 		if err == nil {
 			defer release()
 			err = f(w, r)

@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"time"
 
@@ -11,17 +10,13 @@ import (
 
 // awaitTurn blocks until it is the turn of the user whom identify has found, for at most limit.MaxWait.
 func (h *Handler) awaitTurn(r *http.Request, cost time.Duration) (*limit.Turn, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
-	defer cancel()
+	ctx := r.Context()
 	return h.turns.Wait(ctx, limit.UserFrom(ctx).Named(cmp.Or(readerOf(r).Principal, limit.HostOf(r))), cost)
 }
 
-// paceDenial delays the response to a request that has failed authentication, so that repeating it gains the
-// sender no CPU time.
+// paceDenial delays the response to a request that has failed authentication.
 func (h *Handler) paceDenial(r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
-	defer cancel()
-	_ = h.turns.Pace(ctx, limit.Stranger(limit.HostOf(r)), limit.CommitCost) // the request fails in any case
+	h.turns.PaceDenial(r.Context(), limit.HostOf(r), limit.CommitCost)
 }
 
 // inTurn makes f compute in its user's turn.

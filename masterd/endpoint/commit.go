@@ -86,11 +86,9 @@ func (c *Committer) awaitRoom(ctx context.Context, cmd *replogv1.Command) (relea
 	turn, size := limit.TurnFrom(ctx), proto.Size(cmd)
 	turn.End()
 	turn.Charge(limit.CommitCost + time.Duration(size)*limit.ByteCost)
-	ctx, cancel := context.WithTimeout(ctx, limit.MaxWait)
-	defer cancel()
 	// A command that is too large for Raft must reach Propose, which explains why it can never succeed.
 	size = min(max(size, minPendingBytes), raftnode.DefaultMaxBatchBytes)
-	return c.Pending.Wait(ctx, turn.User(), size)
+	return c.Pending.WaitBriefly(ctx, turn.User(), size)
 }
 
 // proposeIfAccepted keeps retries, and commands that a dry run refuses, out of the log. A refused command would cost

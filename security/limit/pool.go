@@ -134,6 +134,13 @@ func (p *Pool) Wait(ctx context.Context, user User, n int) (release func(), err 
 	return release, nil
 }
 
+// WaitBriefly is like Wait, but gives up after MaxWait.
+func (p *Pool) WaitBriefly(ctx context.Context, user User, n int) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, MaxWait)
+	defer cancel()
+	return p.Wait(ctx, user, n)
+}
+
 // withdraw removes a waiter. It returns false if the waiter already has its units.
 func (p *Pool) withdraw(user User, entry *list.Element) bool {
 	p.mu.Lock()

@@ -78,8 +78,15 @@ func NewQueue(name string, observe Observer) *Queue {
 }
 
 // Wait blocks until it is the user's turn, and charges the user the estimated cost. The caller must End the turn.
-// If ctx is done first, Wait returns a *model.OverloadedError. A nil Queue returns a nil Turn immediately.
+// After MaxWait, or if ctx is done first, Wait returns a *model.OverloadedError. A nil Queue returns a nil Turn
+// immediately.
 func (q *Queue) Wait(ctx context.Context, user User, cost time.Duration) (*Turn, error) {
+	ctx, cancel := context.WithTimeout(ctx, MaxWait)
+	defer cancel()
+	return q.waitUntilDone(ctx, user, cost)
+}
+
+func (q *Queue) waitUntilDone(ctx context.Context, user User, cost time.Duration) (*Turn, error) {
 	if q == nil {
 		return nil, nil //nolint:nilnil // a nil Turn does nothing
 	}
@@ -110,11 +117,19 @@ func (q *Queue) Wait(ctx context.Context, user User, cost time.Duration) (*Turn,
 	return &Turn{queue: q, user: user, end: end, expiry: time.AfterFunc(maxTurn, end)}, nil
 }
 
-// Pace is Wait for work that is covered by its estimated cost, and so needs no Turn.
+// Pace is Wait for work that is covered by its estimated cost, and so needs no Turn. It is for clients that do not
+// retry, so it waits until ctx is done.
 func (q *Queue) Pace(ctx context.Context, user User, cost time.Duration) error {
-	turn, err := q.Wait(ctx, user, cost)
+	turn, err := q.waitUntilDone(ctx, user, cost)
 	turn.End()
 	return err
+}
+
+// PaceDenial delays the response to a request from host that has failed authentication, for at most MaxWait.
+// Repeating the request then gains its sender no CPU time.
+func (q *Queue) PaceDenial(ctx context.Context, host string, cost time.Duration) {
+	turn, _ := q.Wait(ctx, Stranger(host), cost) // the request fails in any case
+	turn.End()
 }
 
 // reachFront prefers a free front to a done ctx, so that an idle Queue refuses nothing.

@@ -152,7 +152,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	host := limit.HostOf(r)
 	caller, err := p.cfg.Cluster.Authenticate(r)
 	if err != nil {
-		_ = p.turns.Pace(r.Context(), limit.Stranger(host), limit.RequestCost) // the call fails in any case
+		p.turns.PaceDenial(r.Context(), host, limit.RequestCost)
 		return err
 	}
 	if err := connOf(r).Admit(caller.Share); err != nil {

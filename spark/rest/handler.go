@@ -124,9 +124,9 @@ func (h Handler) admit(r *http.Request, token model.Secret, complete bool, cost 
 }
 
 func (h Handler) pace(r *http.Request, user limit.User, cost time.Duration) error {
-	ctx, cancel := context.WithTimeout(r.Context(), limit.MaxWait)
-	defer cancel()
-	return h.Turns.Pace(ctx, user, cost)
+	turn, err := h.Turns.Wait(r.Context(), user, cost)
+	turn.End()
+	return err
 }
 
 func (h Handler) create(r *http.Request) response {
