@@ -74,7 +74,9 @@ func (s *Server) unary(
 		resp, err = s.serve(ctx, info.FullMethod, m, req, handler)
 	}
 	if err == nil {
-		turn.Charge(costOf(resp))
+		if turn != nil { // costOf walks the whole message
+			turn.Charge(costOf(resp))
+		}
 		resp, err = s.respond(ctx, m, resp)
 	}
 	return resp, toStatus(err)
