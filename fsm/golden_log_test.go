@@ -31,7 +31,7 @@ func TestApply_GoldenLog(t *testing.T) { // not parallel: it writes the files th
 	}
 	kinds := map[model.Kind]bool{}
 	got := replayGoldenLog(t, func(*replogv1.Command) {}, func(v *View) {
-		v.History("", func(r *model.HistoryRecord) bool {
+		v.History(func(r *model.HistoryRecord) bool {
 			kinds[r.Kind] = kinds[r.Kind] || r.Last != nil
 			return true
 		})

@@ -200,15 +200,9 @@ func (v *View) AllocatedTime(id model.JobID) (coreMs, memoryMiBMs int64) {
 	return coreMs, memoryMiBMs
 }
 
-// History visits the history, the latest termination first, until visit returns false. If before is not
-// empty, it starts after that record, and visits nothing if that record has expired.
-func (v *View) History(before model.JobID, visit func(*model.HistoryRecord) bool) {
-	rest := func(_ string, rec *model.HistoryRecord) bool { return rec.ID == before || visit(rec) }
-	if before == "" {
-		v.s.historyOrder.tree.reverse(rest)
-	} else if rec, ok := v.HistoryRecord(before); ok {
-		v.s.historyOrder.tree.m.Descend(string(historyOrderKey(rec)), rest)
-	}
+// History visits the history, the latest termination first, until visit returns false.
+func (v *View) History(visit func(*model.HistoryRecord) bool) {
+	v.s.historyOrder.tree.reverse(func(_ string, rec *model.HistoryRecord) bool { return visit(rec) })
 }
 
 // CountHistory counts the records in the history.

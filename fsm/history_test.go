@@ -23,11 +23,11 @@ func (w *world) endApps(n int) (ids []model.JobID) {
 	return ids
 }
 
-// wantHistory checks the history that follows before. want lists the oldest job first.
-func (w *world) wantHistory(before model.JobID, want ...model.JobID) {
+// wantHistory checks the history. want lists the oldest job first.
+func (w *world) wantHistory(want ...model.JobID) {
 	w.t.Helper()
 	var got []model.JobID
-	w.v().History(before, func(j *model.HistoryRecord) bool { got = append(got, j.ID); return true })
+	w.v().History(func(j *model.HistoryRecord) bool { got = append(got, j.ID); return true })
 	if slices.Reverse(got); !slices.Equal(got, want) {
 		w.t.Errorf("history: got %v, want %v", got, want)
 	}
@@ -134,19 +134,17 @@ func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	ids := w.endApps(4)
-	w.wantHistory(ids[2], ids[:2]...)
 	w.after(model.DefaultHistoryRetentionMs - 3).must(expireJobs())
-	w.wantHistory("", ids...)
+	w.wantHistory(ids...)
 	w.after(1).rejected(killJob("app-20261201044001-9999"), model.RejectUnknownJob) // changes nothing
 	w.must(expireJobs())
-	w.wantHistory("", ids[1:]...)
-	w.wantHistory(ids[0])
+	w.wantHistory(ids[1:]...)
 
 	w.must(setting(model.SettingHistoryRetention, "720h"))
 	w.must(setting(model.SettingHistoryMaxRecords, "2"))
-	w.wantHistory("", ids[2:]...)
+	w.wantHistory(ids[2:]...)
 	newest := w.endApps(1)[0]
-	w.wantHistory("", ids[3], newest)
+	w.wantHistory(ids[3], newest)
 
 	for _, name := range []string{model.SettingHistoryRetention, model.SettingHistoryMaxRecords} {
 		for _, value := range []string{"0", "-1", "1ms", "2000000", "2000000h"} {

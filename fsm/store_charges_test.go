@@ -526,7 +526,7 @@ func TestHistory_OwnersWithEqualSharesLoseTheOldestRecord(t *testing.T) {
 	for _, user := range []string{"bob", "cy", "ann", "di"} {
 		ids = append(ids, w.after(1).endedJob(user, batchSpec(1, 1)))
 	}
-	w.wantHistory("", ids[2:]...)
+	w.wantHistory(ids[2:]...)
 }
 
 // One user fills every store with the default settings. docs/internals/store-sizes.md has the result.

@@ -169,7 +169,7 @@ func jobsWithPrefix(v *fsm.View, prefix string) []*model.Job {
 		}
 	}
 	if len(found) == 0 {
-		v.History("", func(rec *model.HistoryRecord) bool {
+		v.History(func(rec *model.HistoryRecord) bool {
 			if strings.HasPrefix(string(rec.ID), prefix) {
 				found.add(v, rec.ID, rec.MergedInto())
 			}
@@ -239,7 +239,7 @@ func (n jobName) latestJob(recent []*model.Job) (latest *model.Job) {
 		latest = slices.MinFunc(recent, latestFirst)
 		latestTick = latest.SubmittedTick
 	}
-	n.v.History("", func(rec *model.HistoryRecord) bool {
+	n.v.History(func(rec *model.HistoryRecord) bool {
 		// Without a credential, an application can declare another user than its driver.
 		mayDiffer := !rec.Verified && rec.MergedInto() != ""
 		mayOwn := mayDiffer || n.owns(rec.User, rec.Verified)

@@ -149,7 +149,7 @@ func (t jobTally) addTerminated() {
 			t.jobOf(id).add(id, u, f.MaxRSSMiB, f.MaxRSSAllocatedMiB)
 		}
 	}
-	t.v.History("", func(rec *model.HistoryRecord) bool {
+	t.v.History(func(rec *model.HistoryRecord) bool {
 		if rec.Last != nil {
 			add(rec.ID, &rec.Footprint, rec.CoreMs, rec.MemoryMiBMs, rec.StartedWall, rec.Last.EndedWall)
 		}

@@ -165,7 +165,7 @@ func (s *Store) sweep() {
 		}
 	})
 	ended := 0
-	v.History("", func(rec *model.HistoryRecord) bool {
+	v.History(func(rec *model.HistoryRecord) bool {
 		j := s.jobs[rec.ID]
 		if j == nil || j.SubmittedMs != rec.SubmittedWall || v.RemovedSince(rec.Principal, rec.ID) {
 			return true
