@@ -17,6 +17,8 @@ const (
 	// recountPause is about 50 times what it costs to count one worker or driver for one application. On a large
 	// cluster it stretches the interval, so that all counts together take a bounded share of the master's CPU time.
 	recountPause = 20 * time.Microsecond
+	// replicaPoll is the interval between checks for an application that the local replica does not have yet.
+	replicaPoll = 50 * time.Millisecond
 )
 
 // missingPluginHint is for a driver that has Hearth's default of dynamic allocation without HearthAllocation.java.
@@ -55,7 +57,7 @@ func (p *parallelism) update() {
 	}
 	a, ok := g.cfg.App(p.l.id)
 	if !ok { // this replica has yet to apply the registration
-		p.due = time.After(dialPause)
+		p.due = time.After(replicaPoll)
 		return
 	}
 	site := g.cfg.Site(a.Tenant())
