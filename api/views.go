@@ -1,6 +1,10 @@
 package api
 
-import "github.com/hearthd/hearth/model"
+import (
+	"cmp"
+
+	"github.com/hearthd/hearth/model"
+)
 
 // Views are the only data source for CLI output and the HTTP API. JSON names are snake_case and
 // include the unit. A field is never removed or retyped within a schema version.
@@ -311,6 +315,9 @@ type ExecutorView struct {
 	// Used is what they use now. It is empty once the process has exited.
 	Used UsedView `json:"used"`
 }
+
+// ShownWorker returns the name of the process's worker, or its ID if the worker is no longer known.
+func (e ExecutorView) ShownWorker() string { return cmp.Or(e.WorkerName, string(e.Worker)) }
 
 // StatePreempted is the ExecutorView.ShownState of a process that was preempted.
 const StatePreempted = "PREEMPTED"

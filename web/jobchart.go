@@ -139,7 +139,7 @@ func markText(name string, e api.ExecutorView) string {
 		model.CauseApp: "failed", model.CauseStart: "failed to start", model.CauseInfra: "was lost",
 		model.CausePreempted: "was preempted",
 	}
-	text := fmt.Sprintf("%s %s on %s", name, verbs[e.Cause], cmp.Or(e.WorkerName, string(e.Worker)))
+	text := fmt.Sprintf("%s %s on %s", name, verbs[e.Cause], e.ShownWorker())
 	why, _, _ := strings.Cut(e.Reason, "\n")
 	if why == "" || why == api.Hidden {
 		why = exitStatus(e)

@@ -107,12 +107,12 @@ func TestJobPages_SayWhyAJobKeepsCrashing(t *testing.T) {
 	lacks(t, pageAs(s, "bob", model.RoleSubmitter, "/jobs/"+someApp), "failure: exit 3")
 }
 
-func TestJobPages_NameWorkersAndOmitTheReasonOfSuccess(t *testing.T) {
+func TestJobPages_KeepJobIDsAndOmitTheReasonOfSuccess(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	job := &s.snap.Ended[0]
-	job.Reason = "replaced by " + someApp + " (on worker worker-1111111111)"
-	wants(t, get(t, handlerOf(s), endedApp), `class="reason">replaced by `+someApp+" (on worker alpha)<")
+	job.Reason = "replaced by " + someApp
+	wants(t, get(t, handlerOf(s), endedApp), `class="reason">replaced by `+someApp+"<")
 	job.State, job.Reason = model.JobFinished, "the command succeeded"
 	lacks(t, get(t, handlerOf(s), "/jobs?state=all"), job.Reason)
 }

@@ -103,17 +103,6 @@ func replaceIDs(text string, names map[string]string) string {
 	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string { return cmp.Or(names[match], match) })
 }
 
-// nameWorkers is like replaceIDs, but keeps the IDs of jobs, because a job's reason may refer to another run of the
-// same name.
-func nameWorkers(text string, s *Snapshot) string {
-	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string {
-		if !strings.HasPrefix(match, "worker-") {
-			return match
-		}
-		return cmp.Or(s.names()[match], match)
-	})
-}
-
 func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 	return template.FuncMap{
 		"named":     func(text any, s *Snapshot) string { return replaceIDs(fmt.Sprint(text), s.names()) },
@@ -168,7 +157,6 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"hostload":      hostLoad,
 		"ownlabels":     func(w api.WorkerView) []string { return attention.OwnLabels(&w) },
 		"workernote":    workerNote,
-		"namedworkers":  nameWorkers,
 
 		"duedate":    dueDate,
 		"dueinzone":  dueInZone,

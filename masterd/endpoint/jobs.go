@@ -8,6 +8,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/explain"
 )
 
 // This file merges the records of a cluster-mode driver and its applications into the view of one job. The FSM
@@ -22,7 +23,7 @@ func (vs *Views) mergedView(v *fsm.View, d *model.Job, driver api.DriverView, wh
 	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
 	active := activeApps(v, d.ID)
 	if latest := latestApp(v, active, driver.Apps); latest != nil { // a driver that is Replacing has none
-		view.Reason = jobReason(v, d, latest)
+		view.Reason = explain.NameWorkers(v, jobReason(v, d, latest))
 		addLatestApp(&view, vs.appView(v, latest, who))
 	}
 	vs.sumActive(v, d, active, &view, who)

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/scheduler/explain"
 )
 
 // sendFunc delivers one chunk of a log to its reader. An error ends the read.
@@ -189,7 +190,7 @@ func (s *ClusterService) readFromWorkers(ctx context.Context, v *fsm.View, req a
 	w, ok := v.Worker(e.Worker)
 	if !ok || w.State.Gone() {
 		return fmt.Errorf("%w: the output of executor %s is on worker %s, which is gone",
-			model.ErrNotFound, req.Ref, e.Worker)
+			model.ErrNotFound, req.Ref, explain.WorkerName(v, e.Worker))
 	}
 	return s.readWorkerLog(ctx, w, req, send)
 }
@@ -247,7 +248,7 @@ func (s *ClusterService) readWorkerLog(ctx context.Context, w *model.Worker, req
 		return send(c)
 	})
 	if err != nil {
-		return fmt.Errorf("from worker %s: %w", w.ID, err)
+		return fmt.Errorf("from worker %s: %w", explain.WorkerName(s.View(), w.ID), err)
 	}
 	if !mayHaveLostOutput(s.View(), w, req.Ref) {
 		return nil

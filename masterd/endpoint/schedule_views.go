@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/recurring"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/explain"
 )
 
 const (
@@ -82,7 +83,7 @@ func (vs *Views) listSchedules(v *fsm.View, who api.Reader, user string) []api.S
 			if described == nil || !reusable {
 				described = new(vs.describeSchedule(j, api.MaxListedRuns, now))
 			}
-			view := completeRuns(*described, who, j, now)
+			view := completeRuns(v, *described, who, j, now)
 			view.Problems = append(slices.Clip(view.Problems), checker.problemsFor(who, j)...)
 			list = append(list, view)
 		}
@@ -115,7 +116,7 @@ func (vs *Views) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView
 // scheduleView describes a schedule with its latest runs, but does not check its submission.
 func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.ScheduleView {
 	now := vs.Wall().UnixMilli()
-	return completeRuns(vs.describeSchedule(j, runs, now), who, j, now)
+	return completeRuns(vs.View(), vs.describeSchedule(j, runs, now), who, j, now)
 }
 
 // describeSchedule returns the part of scheduleView that is the same for all readers. See completeRuns.
@@ -154,13 +155,13 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 }
 
 // completeRuns returns a copy of a result of describeSchedule, with the reason and the duration of each run.
-func completeRuns(view api.ScheduleView, who api.Reader, j *model.NamedJob, now int64) api.ScheduleView {
+func completeRuns(v *fsm.View, view api.ScheduleView, who api.Reader, j *model.NamedJob, now int64) api.ScheduleView {
 	view.Runs = slices.Clone(view.Runs)
 	entries := j.LatestRuns(len(view.Runs))
 	for i := range view.Runs {
 		run, r := &view.Runs[i], &entries[len(entries)-1-i]
 		// The run's own queue decides, because the schedule may have moved to other readers since.
-		run.Reason = who.Reason(api.Ownership{User: j.Key.Owner, Queue: r.Queue}, r.Reason)
+		run.Reason = who.Reason(api.Ownership{User: j.Key.Owner, Queue: r.Queue}, explain.NameWorkers(v, r.Reason))
 		if r.StartedWall != 0 {
 			run.ElapsedMs = max(0, cmp.Or(r.EndedWall, now)-r.StartedWall)
 		}

@@ -329,7 +329,7 @@ func currentReason(v *fsm.View, j *model.Job) string {
 	if j.Replacing && !j.Quarantined {
 		return model.ReplacingReason(v.StoppingJobs(j.JobKey()))
 	}
-	return j.Reason
+	return explain.NameWorkers(v, j.Reason)
 }
 
 // crashing is Job.Crashing at the current cluster time, which a standby estimates.

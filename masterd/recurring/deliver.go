@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/scheduler/explain"
 )
 
 // This file delivers events. Each webhook with pending events has one sender, so a receiver delays only its own
@@ -165,6 +166,7 @@ func (s *sender) send(ctx context.Context, job model.JobKey, e model.JobEvent) e
 		j, _ := s.View().NamedJob(job)
 		e.ScheduledTime = inScheduleZone(j, e.ScheduledTime)
 	}
+	e.Reason = explain.NameWorkers(s.View(), e.Reason)
 	m := messageOf(s.View().Cluster().ID, s.Webhooks.WebURL(), job, e)
 	err := s.Webhooks.post(ctx, s.webhook, m, postTimeout)
 	s.nextPost = time.Now().Add(s.pauseAfter(err))

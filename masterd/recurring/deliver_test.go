@@ -419,3 +419,20 @@ func TestDelivery_OneUsersBacklogDelaysNobodyAndIsNoAlarm(t *testing.T) {
 		}
 	})
 }
+
+func TestDeliver_NamesTheWorker(t *testing.T) {
+	withDelivery(t, func(t *testing.T, r *deliveryRig) {
+		r.receiver("chat", func(http.ResponseWriter, *http.Request, message) {})
+		w, _ := r.state.View().Worker(teststate.Worker)
+		hello := wire.WorkerHello{Worker: w.ID, Incarnation: 1, Offer: w.Offer}
+		hello.Offer.Name = "node1"
+		rename := command.RegisterWorker(hello)
+		rename.GetRegisterWorker().Certificate = string(w.ID)
+		r.Propose(t.Context(), rename)
+		r.finish("etl", "chat", 1)
+		const want = "on worker node1"
+		if got := r.after(time.Second); len(got) != 1 || !strings.Contains(got[0].Text, want) {
+			t.Errorf("got %+v, want one message with %q", got, want)
+		}
+	})
+}

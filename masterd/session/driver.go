@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -73,7 +74,7 @@ func (s *driverSession) serve(ctx context.Context) error {
 	case !a.Spec.Kind.HasDriver():
 		return fmt.Errorf("%w: application %s has no driver", model.ErrInvalid, s.hello.App)
 	case !a.NeedsSession():
-		return s.stream.Send(wire.DriverDown{Ended: endOf(a)})
+		return s.stream.Send(wire.DriverDown{Ended: endOf(s.m.View(), a)})
 	}
 	s.spark = a.Spec.Policy().Session == model.SessionGateway
 	g, gctx := errgroup.WithContext(ctx)
@@ -315,18 +316,18 @@ func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 	}
 	final := &wire.DriverEnded{State: model.JobFailed, Reason: "application is no longer known to the cluster"}
 	if ok {
-		final = endOf(a)
+		final = endOf(v, a)
 	}
 	return true, s.stream.Send(wire.DriverDown{Ended: final})
 }
 
 // endOf returns the last message of a's sessions. A stopped SparkContext counts as FINISHED, so that
 // gateways do not stop a driver whose exit decides the outcome.
-func endOf(a *model.Job) *wire.DriverEnded {
+func endOf(v *fsm.View, a *model.Job) *wire.DriverEnded {
 	if a.ContextStopped {
 		return &wire.DriverEnded{State: model.JobFinished, Reason: a.Reason}
 	}
-	return &wire.DriverEnded{State: a.State, Reason: a.Reason}
+	return &wire.DriverEnded{State: a.State, Reason: explain.NameWorkers(v, a.Reason)}
 }
 
 // describe returns the driver's view of e.

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/spark/driverstate"
@@ -112,7 +113,7 @@ func (c connectCluster) Server(id model.JobID) connect.Server {
 		return connect.Server{}
 	}
 	if failedOrKilled(d) {
-		return connect.Server{Failure: cmp.Or(d.Reason, string(driverstate.Of(d)))}
+		return connect.Server{Failure: cmp.Or(explain.NameWorkers(v, d.Reason), string(driverstate.Of(d)))}
 	}
 	if d.Killing || c.strandedReason(v, d) != "" {
 		return connect.Server{} // calls wait for its replacement

@@ -123,7 +123,7 @@ func (x *Explainer) queued(d *model.Job) []api.WhyReason {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
-		reason := x.opt.Reader.Reason(api.OwnershipOf(d), d.Reason)
+		reason := x.storedReason(d)
 		when := "the driver restarts in " + seconds(left)
 		if d.Spec.Policy().Failure.DelayFirstMs > 0 {
 			when = "the job waits for its next try in " + seconds(left) + x.clockTime(left)

@@ -53,25 +53,36 @@ func (x *Explainer) textEnd(e *model.Executor) string {
 	return fmt.Sprintf("executor %d on %s: %s", e.ID, x.workerText(e.Worker), e.Failure())
 }
 
-// workerText returns the name that the operator gave a worker, or else its host name or its ID.
-func (x *Explainer) workerText(id model.WorkerID) string {
-	if w, ok := x.v.Worker(id); ok && w.Offer.DisplayName() != "" {
+// Workers looks up a worker in any state. View and *fsm.View implement it.
+type Workers interface {
+	Worker(id model.WorkerID) (*model.Worker, bool)
+}
+
+// WorkerName returns the name that the operator gave a worker, or else its host name or its ID.
+func WorkerName(v Workers, id model.WorkerID) string {
+	if w, ok := v.Worker(id); ok && w.Offer.DisplayName() != "" {
 		return w.Offer.DisplayName()
 	}
 	return string(id)
 }
 
+func (x *Explainer) workerText(id model.WorkerID) string { return WorkerName(x.v, id) }
+
 const onWorker = "on worker "
 
 var workerInReason = regexp.MustCompile(onWorker + `[\w-]+`)
 
-// storedReason returns the reason in a job's record, if the reader may see it. The record refers to a worker by its ID,
-// which this replaces with the name that the rest of an explanation uses.
-func (x *Explainer) storedReason(j *model.Job) string {
-	reason := x.opt.Reader.Reason(api.OwnershipOf(j), j.Reason)
+// NameWorkers prepares the stored reason of a job, a run or an event for users. The FSM writes "on worker ID", and
+// this replaces the ID with WorkerName.
+func NameWorkers(v Workers, reason string) string {
 	return workerInReason.ReplaceAllStringFunc(reason, func(match string) string {
-		return onWorker + x.workerText(model.WorkerID(strings.TrimPrefix(match, onWorker)))
+		return onWorker + WorkerName(v, model.WorkerID(strings.TrimPrefix(match, onWorker)))
 	})
+}
+
+// storedReason returns the reason in a job's record, if the reader may see it.
+func (x *Explainer) storedReason(j *model.Job) string {
+	return x.opt.Reader.Reason(api.OwnershipOf(j), NameWorkers(x.v, j.Reason))
 }
 
 func (x *Explainer) joinWorkers(ids []model.WorkerID) string {

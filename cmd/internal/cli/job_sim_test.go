@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 // runJobs runs a test on a cluster with one master and one worker.
@@ -372,5 +373,25 @@ func TestSimSubmit_SaysHowToStopWaiting(t *testing.T) {
 			s.expect("submit --cores 500 --timeout 5s "+flag+" -- sleep 600", cmdutil.ExitTimeout,
 				"WAITING for 2s: it cannot start on this cluster as it is: .*\nhearth: "+hint)
 		}
+	})
+}
+
+func TestSimJob_ReasonsNameTheWorker(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		c.StartWorkerOn("w1", workerd.Config{Name: "node1", Cores: 4, MemoryMiB: 4096})
+		c.AwaitWorkers(1, 10*time.Second)
+		const named = `exit code 7 on worker node1`
+		s.match("submit --private-dir --name batch --wait -- fail 7", 7, named)
+		s.match("submit --private-dir --retries 1 --follow -- fail 7", 7, "on node1, FAILED")
+		s.match("submit --deploy-mode cluster --name nightly --schedule @yearly -- fail 7", 0)
+		s.match("schedule run nightly --wait", 7, named)
+		s.match("submit --deploy-mode cluster --name paused --retries 1 --retry-delay 1h -- fail 7", 0)
+		time.Sleep(10 * time.Second)
+		for _, line := range []string{"job show batch", "job list --all", "schedule show nightly", "why paused"} {
+			s.match(line+" -o wide", 0, named)
+		}
+		s.match("kill paused", 0)
 	})
 }

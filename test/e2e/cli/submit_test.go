@@ -131,7 +131,7 @@ func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
 		return ""
 	})
 	c.Run(t, "submit", "--follow", "--chdir", "/no/such", "--", "true").WantCode(t, 1).
-		WantStderr(t, "working directory /no/such", "--private-dir", c.Workers[0].ID, c.Workers[1].ID)
+		WantStderr(t, "working directory /no/such", "--private-dir", "worker-1", "worker-2")
 }
 
 func TestSubmit_MistypedGangFailsOnBusyCluster(t *testing.T) {

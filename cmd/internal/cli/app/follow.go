@@ -114,9 +114,9 @@ func (p progress) describe(e api.ExecutorView) string {
 	case e.Worker == "":
 		return refOf(e).String()
 	case p.job:
-		return fmt.Sprintf("%s (index %d) on %s, %s", refOf(e), e.JobIndex, e.Worker, e.State)
+		return fmt.Sprintf("%s (index %d) on %s, %s", refOf(e), e.JobIndex, e.ShownWorker(), e.State)
 	}
-	return fmt.Sprintf("%s on %s, %s", refOf(e), e.Worker, e.State)
+	return fmt.Sprintf("%s on %s, %s", refOf(e), e.ShownWorker(), e.State)
 }
 
 // follow streams the output of the chosen executors, including future ones, until they or the
@@ -253,7 +253,7 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 				pool <- struct{}{} // holders return when ctx is canceled
 			}
 		}
-		acquire(slots, " on worker "+string(e.Worker))
+		acquire(slots, " on worker "+e.ShownWorker())
 		acquire(total, "")
 		_ = retry.Sleep(ctx, time.Duration(len(total)/followPerWorker)*followPace) // copy reports a canceled ctx
 		err := x.copy(ctx, f.out.copies(e, tail), !p.serial)
@@ -286,7 +286,7 @@ func (x *followed) copy(ctx context.Context, copies []*logCopy, lines bool) erro
 		select {
 		case <-x.exited:
 			if x.final.State == model.ExecutorLost && retry.Sleep(ctx, lostGrace) == nil {
-				cancel(fmt.Errorf("worker %s is unreachable", x.final.Worker))
+				cancel(fmt.Errorf("worker %s is unreachable", x.final.ShownWorker()))
 			}
 		case <-ctx.Done():
 		}

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -78,7 +77,7 @@ func stall(ctx context.Context, c observer, id string) string {
 func (p progress) pythonBuild() string {
 	for _, e := range p.executors {
 		if e.State == model.ExecutorLaunching && e.PID == 0 && e.Reason == model.PreparingPython {
-			return e.Reason + " on " + cmp.Or(e.WorkerName, string(e.Worker))
+			return e.Reason + " on " + e.ShownWorker()
 		}
 	}
 	return ""
