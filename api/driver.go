@@ -19,7 +19,7 @@ type DriverView struct {
 	Active     bool              `json:"active"`
 	Terminal   bool              `json:"terminal"`
 	Reason     string            `json:"reason"`
-	ExitCode   int               `json:"exit_code"` // valid once terminal
+	ExitCode   int               `json:"exit_code"` // -1 while active, or if unknown
 	Attempt    int               `json:"attempt"`   // latest attempt; 0 = never launched
 	Worker     model.WorkerID    `json:"worker"`    // of the last attempt
 	WorkerName string            `json:"worker_name"`

@@ -213,7 +213,7 @@ type JobView struct {
 	Active        bool           `json:"active"`
 	Terminal      bool           `json:"terminal"`
 	Reason        string         `json:"reason"`
-	ExitCode      int            `json:"exit_code"` // valid once terminal
+	ExitCode      int            `json:"exit_code"` // -1 while active, or if unknown
 	Cores         int            `json:"cores"`     // granted
 	CoresMax      int            `json:"cores_max"` // 0 = no limit
 	MemoryMiB     int64          `json:"executor_memory_mib"`

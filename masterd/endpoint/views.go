@@ -303,7 +303,7 @@ func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 	view := api.JobView{
 		Version: api.ViewVersion, ID: j.ID, Name: j.Spec.Name, User: j.Spec.User, Kind: j.Spec.Kind,
 		State: j.Outcome(), Active: !j.State.Terminal(), Terminal: j.State.Terminal(),
-		Reason: currentReason(v, j), ExitCode: j.ExitCode, Failures: len(j.Failures),
+		Reason: currentReason(v, j), ExitCode: exitCode(j), Failures: len(j.Failures),
 		SubmittedAt: model.RFC3339(j.SubmittedWall),
 		StartedAt:   model.RFC3339(j.StartedWall), EndedAt: model.RFC3339(j.EndedWall),
 		JobSpecView: api.SpecViewOf(&j.Spec), Footprint: api.FootprintView(j.Footprint), ChangeIndex: j.ChangeIndex,
@@ -322,6 +322,14 @@ func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 		view.Evicted, view.Disconnect = true, ""
 	}
 	return view
+}
+
+// exitCode returns model.ExitUnknown for an active job, whose record has a 0 that a script would take for success.
+func exitCode(j *model.Job) int {
+	if !j.State.Terminal() {
+		return model.ExitUnknown
+	}
+	return j.ExitCode
 }
 
 // currentReason returns a job's reason. While the job waits for those that it replaces, the reason names them.
@@ -468,7 +476,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.Drive
 	view := api.DriverView{
 		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
 		State: driverstate.Of(d), Active: !d.State.Terminal(), Terminal: d.State.Terminal(),
-		Reason: currentReason(v, d), ExitCode: d.ExitCode,
+		Reason: currentReason(v, d), ExitCode: exitCode(d),
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
 		Cores: d.Spec.Profile.Cores, MemoryMiB: d.Spec.Profile.MemoryMiB,
 		Overhead: api.OverheadView(d.Spec.Profile.Overhead), Resources: d.Spec.Profile.Resources,

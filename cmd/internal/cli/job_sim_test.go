@@ -395,3 +395,13 @@ func TestSimJob_ReasonsNameTheWorker(t *testing.T) {
 		s.match("kill paused", 0)
 	})
 }
+
+func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		job := runJSON[api.JobView](s, "job", "show", string(s.startDriver("etl", 0, "sleep", "forever")))
+		got := []int{job.ExitCode, job.ClusterDriver.ExitCode, job.ClusterDriver.Attempts[0].ExitCode}
+		if diff := cmp.Diff([]int{-1, -1, -1}, got); diff != "" {
+			t.Errorf("exit codes of the job, the driver and the attempt (-want +got):\n%s", diff)
+		}
+	})
+}
