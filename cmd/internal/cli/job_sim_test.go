@@ -331,7 +331,7 @@ func TestSimJobList_FiltersAndSaysWhatItOmits(t *testing.T) {
 
 		s.match("job list", 0, `\AID NAME USER STATE CORES AGE REASON\n`+executors+` large \S+ WAITING 0 \d+s no worker has 64 cores\n`+driver+` .*\n\z`)
 		s.match("job list --state Failed", 0, "^"+failed+" broken .* FAILED .*exit code 7")
-		s.match("job list --since 1d -o csv", 0, "^version,id,name,", failed+",broken,")
+		s.match("job list --since 1d -o csv", 0, `\Aid,name,user,kind,state,reason,exit_code(,[a-z_.]+){16}$`, "^"+failed+",broken,")
 		s.match("job list --all --limit 2", 0, "showing the first 2 jobs, and more match")
 		s.match("job list --name broken", 0, "no active jobs match")
 		s.match("job list --state crashing", 0, "no jobs match")

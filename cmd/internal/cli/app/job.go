@@ -71,7 +71,7 @@ job that keeps failing and restarting is shown as CRASHING. For the whole reason
 use "hearth why JOB". -o wide adds the queue, memory, use, times and exit code, and
 counts the EXECUTORS that are running, placed and wanted. To make room for long
 names, the table leaves out the name of the Spark APPLICATION, and then USER if it
-is the same in all rows.
+is the same in all rows. -o csv has the main fields, and -o json has all of them.
 
 The settings history_retention and history_max_records limit the history.`,
 		Example: "  hearth job list --user ann\n" +

@@ -12,8 +12,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/safetext"
 )
+
+// jobColumns are the keys that the CSV of jobs keeps, which are about those of the wide table. A job has well over a
+// hundred keys, and many of them repeat others or are empty in a list.
+const jobColumns = `id name user kind state reason exit_code running_executors submitted_at started_at ended_at
+	elapsed_ms wait.text scheduled_time queue core_ms memory_mib_ms allocated.cores allocated.memory_mib used.cores
+	used.memory_mib app_name crashing`
 
 // csvColumn is a field of a listing's row, which may be inside nested structs.
 type csvColumn struct {
@@ -23,12 +30,17 @@ type csvColumn struct {
 
 // PrintCSV writes the rows of a listing, which are the first list of objects in view. The columns are the keys of
 // -o json, such as allocated.cores. A list or a map is one cell of JSON. Fractions have at most 6 decimals.
+// Jobs have only jobColumns.
 func PrintCSV(w io.Writer, view any) error {
 	rows, ok := firstList(reflect.Indirect(reflect.ValueOf(view)))
 	if !ok {
 		return fmt.Errorf("internal error: %T has no rows for CSV", view)
 	}
 	columns := csvColumns(rows.Type().Elem(), "", nil)
+	if rows.Type().Elem() == reflect.TypeFor[api.JobView]() {
+		keys := strings.Fields(jobColumns)
+		columns = slices.DeleteFunc(columns, func(c csvColumn) bool { return !slices.Contains(keys, c.name) })
+	}
 	var head []string
 	for _, c := range columns {
 		head = append(head, c.name)
