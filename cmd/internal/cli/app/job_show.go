@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -126,10 +124,21 @@ func printJob(w io.Writer, v api.JobView) error {
 	printAccounting(w, v)
 	if v.ClusterDriver != nil {
 		printDriver(w, *v.ClusterDriver)
+	} else if hasSubmittedCommand(v) {
+		fieldf(w, "command", "see hearth job show %s --submission", v.ID)
 	}
 	printExecutors(w, v)
 	printOptions(w, v)
 	return nil
+}
+
+// hasSubmittedCommand reports whether the submission of a batch job or a service is on record. printJob does not read
+// it, because that needs a leader, and is audited for everyone but the owner.
+func hasSubmittedCommand(v api.JobView) bool {
+	if v.Terminal {
+		return v.Rerunnable
+	}
+	return v.Kind == model.KindBatch || v.Kind == model.KindService
 }
 
 // printOutcome explains the state of a job, and names the command that helps next.
@@ -153,10 +162,10 @@ func printOutcome(w io.Writer, v api.JobView) {
 	if v.Terminal {
 		field(w, "exit code", model.FormatExitCode(v.ExitCode))
 	}
-	if v.Completions > 0 {
+	if v.Completions > 1 {
 		fieldf(w, "completed", "%d of %d", v.Completed, v.Completions)
 	}
-	if b := v.Batch; b != nil && b.Failed > 0 {
+	if b := v.Batch; b != nil && b.Failed > 0 && v.Completions > 1 {
 		fieldf(w, "failed", "%d of %d: index %s",
 			b.Failed, v.Completions, model.FormatIndexes(b.FailedIndexes, b.Failed))
 	}
@@ -204,7 +213,7 @@ func printDriver(w io.Writer, d api.DriverView) {
 		field(w, "", d.Overhead.Explain(d.MemoryMiB))
 	}
 	if d.Supervise {
-		failures := model.Plural(d.Failures, "counted failure")
+		failures := model.Plural(d.Failures, "failure")
 		if d.Failures == model.MaxFailuresKept {
 			failures = "at least " + failures
 		}
@@ -221,25 +230,22 @@ func printDriver(w io.Writer, d api.DriverView) {
 
 // printExecutors prints the number and the size of a job's executors.
 func printExecutors(w io.Writer, v api.JobView) {
-	cores, hasExecutors := v.Cores, true
-	if d := v.ClusterDriver; d != nil {
-		hasExecutors = len(d.Apps) > 0
-		if slices.ContainsFunc(d.Attempts, func(e api.ExecutorView) bool { return !e.Terminal }) {
-			cores -= d.Cores
-		}
-	}
+	hasExecutors := v.ClusterDriver == nil || len(v.ClusterDriver.Apps) > 0
 	if hasExecutors && !v.Evicted {
-		target, limit := strconv.Itoa(v.Target), "no limit of its own"
-		if v.Target == model.TargetUnlimited {
-			target = "unlimited"
+		size := cmdutil.Size(v.MemoryMiB) + " each"
+		if v.ExecutorCores > 0 {
+			size = model.Plural(v.ExecutorCores, "core") + " and " + size
 		}
-		if v.CoresMax > 0 {
-			limit = fmt.Sprintf("at most %d", v.CoresMax)
+		switch {
+		case v.Terminal:
+			field(w, "executors", size)
+		case v.Target == model.TargetUnlimited:
+			fieldf(w, "executors", "%d running, as many wanted as fit; %s", v.Running, size)
+		default:
+			fieldf(w, "executors", "%d running, %d wanted; %s", v.Running, v.Target, size)
 		}
-		fieldf(w, "executors", "%d live, %d running, target %s, %s each",
-			v.Live, v.Running, target, cmdutil.Size(v.MemoryMiB))
 		field(w, "memory", v.Overhead.Explain(v.MemoryMiB))
-		fieldf(w, "cores", "%d granted, %s", cores, limit)
+		field(w, "max cores", unlessZero(v.CoresMax))
 	}
 	field(w, "size", v.Sizing)
 	field(w, "exits", api.DescribeExits(v.EndedExecutors))

@@ -149,3 +149,20 @@ func TestNoteChosenJob_DoesNotPrintASubmissionKey(t *testing.T) {
 		t.Errorf("got %q, want no note for an ID", &note)
 	}
 }
+
+func TestJobShow_SingleCommandHasNoCounts(t *testing.T) {
+	v := api.JobView{
+		ID: "app-1", Name: "export", State: model.JobFailed, Terminal: true, Rerunnable: true, ExitCode: 7,
+		Completions: 1, Target: 1, ExecutorCores: 1, MemoryMiB: 512, Batch: &api.BatchView{Failed: 1},
+	}
+	const want = `app-1  export  FAILED
+exit code   7
+run again   hearth rerun app-1
+
+command     see hearth job show app-1 --submission
+executors   1 core and 512m each
+`
+	if got := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v) }); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
