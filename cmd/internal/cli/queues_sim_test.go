@@ -55,7 +55,9 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 		s.expect("queue delete etl", cmdutil.ExitFailed, "queue etl still has active work", string(app))
 		c.Kill(app)
 		s.expect("queue delete etl", cmdutil.ExitOK, "deleted queue etl")
-		s.expect("queue delete etl", cmdutil.ExitUsage, "no such queue")
+		for _, line := range []string{"queue delete etl", "group grant oncall read --queue etl"} {
+			s.expect(line, cmdutil.ExitUsage, `^hearth: no such queue "etl": the cluster has .*default.*hearth queue set`)
+		}
 		s.expect("operator audit -o wide", cmdutil.ExitOK, "queue.etl.weight=3", "queue.etl.exists=false")
 
 		s.run("settings", "set", "user_memory=1g", "user.alice.max_cores=8")

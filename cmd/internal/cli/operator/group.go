@@ -103,7 +103,7 @@ change a schedule.`,
 			kind, name = model.GroupQueue, *queue
 		}
 		if err := c.SetSettings(ctx, map[string]string{model.GroupSetting(args[0], kind, name): args[1]}); err != nil {
-			return nil, nil, err
+			return nil, nil, explainMissingQueue(ctx, c, *queue, err)
 		}
 		return cmdutil.Done("set the access of group %s to %s, for the jobs of %s %s", args[0], args[1], kind, name)
 	}

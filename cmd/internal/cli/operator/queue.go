@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -198,11 +199,24 @@ deleting it resets its options.`,
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		values := map[string]string{model.QueueSetting(args[0], model.OptionExists): "false"}
 		if err := c.SetSettings(ctx, values); err != nil {
-			return nil, nil, err
+			return nil, nil, explainMissingQueue(ctx, c, args[0], err)
 		}
 		if args[0] == model.QueueDefault {
 			return cmdutil.Done("reset queue %s", args[0])
 		}
 		return cmdutil.Done("deleted queue %s", args[0])
 	})
+}
+
+// explainMissingQueue rewords the refusal of a change to a queue that does not exist, because the masters name the
+// underlying setting, which the user has not typed. It returns other errors as they are. queue may be empty.
+func explainMissingQueue(ctx context.Context, c *cmdutil.Session, queue string, refusal error) error {
+	if queue == "" || !errors.Is(refusal, model.ErrInvalid) {
+		return refusal
+	}
+	if settings, err := c.Settings(ctx); err == nil && !settings.HasQueue(queue) {
+		return cmdutil.Usagef("no such queue %q: the cluster has %s, and `hearth queue set` creates more",
+			queue, strings.Join(settings.QueueNames(), ", "))
+	}
+	return refusal
 }
