@@ -39,7 +39,7 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 			help(cmd, args)
 		}
 	})
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		err = helpErr
 	}
@@ -49,6 +49,7 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 	code := cmdutil.ExitCode(err)
 	var coded *cmdutil.ExitError
 	if !errors.As(err, &coded) || coded.Err != nil {
+		err = cmdutil.ExplainRole(cmd, err)
 		for line := range strings.SplitSeq(strings.TrimRight(err.Error(), "\n"), "\n") {
 			_, _ = fmt.Fprintln(s.Err, "hearth: "+safetext.Lines(line))
 		}

@@ -291,3 +291,10 @@ func TestSimUser_FlagSelectsOneUser(t *testing.T) {
 		}
 	})
 }
+
+func TestSimUser_RefusedRoleNamesTheCommand(t *testing.T) {
+	runTeam(t, 3, func(_ *testing.T, x team) {
+		vera := x.invite("add vera --role viewer")
+		vera.match("submit -- true", cmdutil.ExitRejected, "this `hearth submit` command requires the role submitter")
+	})
+}

@@ -141,7 +141,7 @@ func (f *ClusterFlags) Call(
 	defer cancel()
 	view, table, err := call(ctx, c)
 	if err != nil {
-		return ExplainRole(cmd, err)
+		return err
 	}
 	return out.Print(s.Out, view, table)
 }

@@ -59,7 +59,7 @@ pass it.`,
 		}
 		defer func() { _ = r.session.Close() }()
 		if err := r.run(s, yes); err != nil {
-			return cmdutil.ExplainRole(cmd, err)
+			return err
 		}
 		view, table, _ := cmdutil.Done("%s", r.nextSteps())
 		return out.Print(s.Out, view, table)
