@@ -6,7 +6,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
@@ -79,8 +78,7 @@ type Explainer struct {
 
 	positions map[model.JobID]int // in WaitingIDs, from 1; built lazily
 
-	fairLevels   scheduler.Levels // built lazily
-	search       *preempt.Search  // built lazily
+	search       *preempt.Search // built lazily
 	prospects    map[string]prospect
 	reservations []preempt.Reservation
 	reviewed     bool // reservations and closed are set

@@ -99,10 +99,11 @@ func (x *Explainer) fair() bool { return x.settings.Policy == model.PolicyFair }
 
 // levels returns the fair levels that the leader uses once work has waited for preempt_after.
 func (x *Explainer) levels() scheduler.Levels {
-	if x.fairLevels == nil && x.settings.Preempts() {
-		x.fairLevels = scheduler.Divide(x.v).Levels
+	if !x.settings.Preempts() {
+		return nil
 	}
-	return x.fairLevels
+	x.beginSearch()
+	return x.search.Trial().Levels
 }
 
 // rank is what the order of a tenant depends on.
