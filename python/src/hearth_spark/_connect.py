@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import shlex
 import sys
+import time
 from collections.abc import Mapping
 from importlib import metadata, util
 from typing import TYPE_CHECKING, Any
@@ -97,8 +98,23 @@ def _open(server: Any) -> Session:
             return _current
         _current.close(release=False)
     _current = Session(server["job"], server["connection"])
-    _current.register()
+    register_when_ready(_current)
     return _current
+
+
+def register_when_ready(session: Session) -> None:
+    """Waits for Spark to listen. A master does that only for a young server, not for one that had to queue or build."""
+    reported = False
+    while True:
+        try:
+            return session.register()
+        except HearthError as error:
+            if "still starting" not in str(error):
+                raise
+        if not reported:
+            print(f"hearth: Spark is still starting; see `hearth logs {session.job}`", file=sys.stderr)
+            reported = True
+        time.sleep(1)
 
 
 def check_client(series: str) -> None:
