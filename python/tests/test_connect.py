@@ -1,3 +1,4 @@
+import os
 import sys
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -5,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 import hearth_spark
-from hearth_spark._connect import check_client, register_when_ready
+from hearth_spark._connect import IMPORT_TIME, check_client, register_when_ready
 
 
 def test_a_server_that_cannot_start_raises_the_reason(cluster):
@@ -35,3 +36,21 @@ def test_a_slow_start_is_awaited_until_it_succeeds_or_fails(monkeypatch, capsys)
     assert capsys.readouterr().err.count("hearth logs driver-1") == 1
     with pytest.raises(hearth_spark.HearthError, match="has stopped"):
         register_when_ready(session)
+
+
+def test_an_edit_of_an_imported_module_gets_a_warning(monkeypatch, tmp_path, recwarn):
+    monkeypatch.setattr("hearth_spark._connect._start_server", Mock())
+    monkeypatch.setattr("hearth_spark._connect._open", Mock())
+    files = {"shop/edited.py": 1, "shop/unchanged.py": -1, "shop/.venv/site-packages/library.py": 1, "other.py": 1}
+    for name, seconds_after_import in files.items():
+        path = tmp_path / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch()
+        os.utime(path, (0, IMPORT_TIME + seconds_after_import))
+        monkeypatch.setitem(sys.modules, "shop." + path.stem, SimpleNamespace(__file__=str(path)))
+    with pytest.warns(UserWarning, match=r"you have edited shop\.edited\. .*Restart the kernel"):
+        hearth_spark.connect(requirements=tmp_path / "shop")
+
+    monkeypatch.setitem(sys.modules, "IPython.extensions.autoreload", Mock())
+    hearth_spark.connect(requirements=tmp_path / "shop")
+    assert not recwarn

@@ -1,10 +1,13 @@
 from __future__ import annotations
 
+import inspect
 import shlex
 import sys
 import time
+import warnings
 from collections.abc import Mapping
 from importlib import metadata, util
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from . import _cli
@@ -17,6 +20,9 @@ if TYPE_CHECKING:
     from ._session import Session
 
 OWN_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+
+# Python does not record when it imported a module. Notebooks import this package at about the same time.
+IMPORT_TIME = time.time()
 
 # This process's session. Without it, a notebook's earlier cell would look like another notebook.
 _current: Session | None = None
@@ -71,7 +77,30 @@ def connect(
     if python is None and session.has_other_python():
         print(f"hearth: the server has another Python version; asking for {OWN_PYTHON}", file=sys.stderr)
         session = _open(_start_server("start", _cli.flags(python=OWN_PYTHON)))
+    if requirements:
+        _warn_about_edits(Path(requirements).expanduser().resolve())
     return session.spark
+
+
+def _warn_about_edits(project: Path) -> None:
+    """Warns if this process may build queries with older code of the project than the UDFs on the cluster have."""
+    if "IPython.extensions.autoreload" in sys.modules:
+        return
+    edited = sorted(name for name, module in sys.modules.copy().items() if _is_edited(module, project))
+    if edited:
+        warnings.warn(
+            f"you have edited {', '.join(edited)}. UDFs run the new code, but this Python keeps the code that it "
+            "has imported, so results may mix both versions. Restart the kernel, or use IPython's autoreload.",
+            stacklevel=3,
+        )
+
+
+def _is_edited(module: object, project: Path) -> bool:
+    file = inspect.getattr_static(module, "__file__", None)  # getattr would load a lazy module
+    if not isinstance(file, str) or "site-packages" in file:  # the virtual environment is often in the project
+        return False
+    path = Path(file).resolve()
+    return path.is_relative_to(project) and path.is_file() and path.stat().st_mtime > IMPORT_TIME
 
 
 def _start_server(command: str, flags: list[str]) -> Any:
