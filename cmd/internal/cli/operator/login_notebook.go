@@ -60,7 +60,8 @@ func clientAdvice(cluster api.ClusterView) string {
 	anySpark := map[string]string{model.SparkLabelAny: model.SparkLabelValue}
 	for _, series := range cmdutil.WorkersInService(cluster).MatchingSeries(anySpark) {
 		if release.Compare(series, "4.0") >= 0 {
-			return "For a notebook, run pip install ./hearth_spark-*.whl 'pyspark-client==" + series + ".*' and paste:"
+			packages := "./hearth_spark-*.whl 'pandas<3' 'pyspark-client==" + series + ".*'"
+			return "For a notebook, run pip install " + packages + " and paste:"
 		}
 	}
 	return "No worker has Spark 4 yet. Once one does, install the hearth_spark wheel and paste this in a notebook:"
