@@ -23,8 +23,11 @@ public class HearthBarrierGate extends SparkConf {
   /** Adaptive execution submits a stage that writes a shuffle here. Spark counts its slots once. */
   private static final String[] COUNTS_ONCE = {".handleMapStageSubmitted"};
 
-  /** Such a stage stops waiting if no executor has arrived for this long. */
-  private static final long ARRIVAL_MS = 30000L;
+  /**
+   * Such a stage stops waiting if no executor has arrived for this long, and then fails if it has
+   * too few slots. The time must cover a preemption and the start of a JVM on a busy host.
+   */
+  private static final long ARRIVAL_MS = 120000L;
 
   private static final long POLL_MS = 100L;
 
