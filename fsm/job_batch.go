@@ -95,7 +95,7 @@ func (t *tx) retryIndex(a *model.Job, e *model.Executor) {
 		x.Crashes++
 	}
 	if x.Crashes >= model.MaxCrashes {
-		failIndex(a, e, describe(e))
+		failIndex(a, e)
 		return
 	}
 	a.Batch.Waiting = append(a.Batch.Waiting, x)
@@ -128,18 +128,11 @@ func (t *tx) failAttempt(a *model.Job, e *model.Executor) {
 		acquit(j, x.FailedOn[0]) // the index fails elsewhere too
 	}
 	if final {
-		failIndex(a, e, describe(e))
+		failIndex(a, e)
 		return
 	}
 	if !untried {
 		x.FailedOn = []model.WorkerID{e.Worker}
-	}
-	// One retry always fits, so a full quota does not fail a job that runs a single command.
-	if len(j.Waiting)+len(j.Delayed) > 0 {
-		if res, ok := t.checkSize(ownerOfJob(a), model.SizeOf(&x), admittedWork); !ok {
-			failIndex(a, e, model.TrimReason(fmt.Sprintf("not retried, because %s; %s", res.Text, describe(e))))
-			return
-		}
 	}
 	if delayMs == 0 {
 		j.Waiting = append(j.Waiting, x)
@@ -170,11 +163,11 @@ func (t *tx) releaseRetries(a *model.Job) {
 }
 
 // failIndex gives up on e's index. The first such index determines the job's exit code.
-func failIndex(a *model.Job, e *model.Executor, reason string) {
+func failIndex(a *model.Job, e *model.Executor) {
 	j := a.Batch
 	j.Failed++
 	if j.Failed == 1 {
-		a.ExitCode, j.FirstFailure = exitCodeOf(e), reason
+		a.ExitCode, j.FirstFailure = exitCodeOf(e), describe(e)
 		if a.Spec.Completions > 1 {
 			j.FirstFailure = fmt.Sprintf("%d: %s", e.Batch.Index, j.FirstFailure)
 		}

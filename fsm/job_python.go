@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
@@ -9,32 +10,20 @@ import (
 // Workers may resolve a job's Python requirements concurrently. The first result in the log becomes the
 // lock of all its processes (ADR 0033).
 
-// lockPython stores the lock that the worker of e proposes, unless it is invalid or e's job has one. If the owner's
-// quota has no room for the lock, it kills e as a failure to start, because the worker waits for a lock.
-func (t *tx) lockPython(e *model.Executor, lock string) (refused bool) {
+// lockPython stores the lock that the worker of e proposes, unless it is invalid or e's job has one.
+func (t *tx) lockPython(e *model.Executor, lock string) {
 	if lock == "" || model.CheckPythonLock(lock) != nil {
-		return false
+		return
 	}
 	t.editProcess(e) // wakes the worker's session, which responds with the lock that counts
 	j := t.jobOf(e)
 	if j.Spec.Python == nil {
-		return false
+		return
 	}
-	j = t.editJob(j)
-	if j.PythonLock != "" {
-		return false
-	}
-	if res, ok := t.checkSize(ownerOfJob(j), int64(len(lock)), admittedWork); !ok {
-		if own, ok := t.killProcess(e.Ref(), "cannot store the versions of the Python libraries: "+res.Text); ok {
-			own.Cause = model.CauseStart
-		}
-		return true
-	}
-	if j.Spec.Driver == "" {
+	if j.PythonLock == "" && j.Spec.Driver == "" {
 		t.keepPythonLock(j, lock)
 	}
-	j.PythonLock = lock
-	return false
+	t.editJob(j).PythonLock = cmp.Or(j.PythonLock, lock)
 }
 
 // requireDriversPython keeps the executors that inherit an environment on workers that can build it.

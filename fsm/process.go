@@ -209,9 +209,7 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	if rep.PID > 0 && e.PID != rep.PID {
 		t.editProcess(e).PID = rep.PID
 	}
-	if refused := t.lockPython(e, rep.PythonLock); refused {
-		return
-	}
+	t.lockPython(e, rep.PythonLock)
 	// Progress, such as that of a download, restarts the launch timeout.
 	stillLaunching := rep.State == model.ExecutorLaunching && e.State == rep.State
 	advanced := rep.Progress != 0 && rep.Progress != e.Progress

@@ -238,54 +238,23 @@ func TestQuota_JobsOfAScheduledDriverLeaveTheReserve(t *testing.T) {
 	w.refused(asSubmitter("ann", "certificate", regApp(child)), model.RejectQuota, "three quarters")
 }
 
-// exceedQuota leaves Ann with more active work than user_waiting_size allows.
-func (w *world) exceedQuota() {
+// A worker waits for the leader's lock, so refusing one would stall the launch.
+func TestQuota_StoresAPythonLockAboveTheLimitAndChargesIt(t *testing.T) {
+	t.Parallel()
+	w, spec := uncheckedWorld(t).withWorkers(1, 8), driverOf(false)
+	spec.Python = model.NewPython("lib", "")
+	id := w.must(submitDriver(spec)).Job
+	w.launch(id, "w1")
 	for range 5 {
 		large := serviceSpec(0)
 		large.Files[0].Data = make([]byte, 240<<10)
 		w.must(regApp(large))
 	}
 	w.must(setting(model.SettingUserWaitingSize, "1m"))
-}
-
-// A worker waits for the leader's lock, so the launch must fail if the lock is refused.
-func TestQuota_ChargesAPythonLockOrFailsTheLaunch(t *testing.T) {
-	t.Parallel()
-	w, spec := uncheckedWorld(t).withWorkers(1, 8), driverOf(false)
-	spec.Python = model.NewPython("lib", "")
-	early, late := w.must(submitDriver(spec)).Job, w.must(submitDriver(spec)).Job
-	w.launch(early, "w1")
-	w.launch(late, "w1")
 	before, lock := chargedBytes(w.v()), lockHead+strings.Repeat("lib==1\n", 1000)
-	w.proposesLock(early, 1, lock)
-	if grown := chargedBytes(w.v()) - before; w.driver(early).PythonLock != lock || grown < int64(len(lock)) {
-		t.Errorf("%d bytes are stored and %d are charged, want %d", len(w.driver(early).PythonLock), grown, len(lock))
-	}
-
-	w.exceedQuota()
-	w.proposesLock(early, 1, lock)
-	if e := w.executor(early, 1); !e.State.Live() {
-		t.Errorf("a process whose job has a lock is %s: %s", e.State, e.Reason)
-	}
-	w.proposesLock(late, 1, lock)
-	w.checkState(late, 1, model.ExecutorKilling)
-	w.report1("w1", ended(late, 1, model.ExecutorKilled, model.CauseKill, -1, 0))
-	d := w.driver(late)
-	if d.PythonLock != "" || d.State != model.JobFailed || !strings.Contains(d.Reason, model.SettingUserWaitingSize) {
-		t.Errorf("got %s (%s) with a lock of %d bytes, want a failure for the quota", d.State, d.Reason, len(d.PythonLock))
-	}
-}
-
-func TestQuota_KeepsOnlyOneRetryOfAJobAboveTheLimit(t *testing.T) {
-	t.Parallel()
-	j := newBatchRig(t, 1, arraySpec(2, 1))
-	first, second := j.start("w1", 0), j.start("w1", 1)
-	j.exceedQuota()
-	j.exit(first, model.CauseApp)
-	j.exit(second, model.CauseApp)
-	got := j.app(j.id).Batch
-	if len(got.Waiting) != 1 || got.Failed != 1 || !strings.Contains(got.FirstFailure, model.SettingUserWaitingSize) {
-		t.Errorf("got %+v, want one waiting retry and one index that has failed for the quota", got)
+	w.proposesLock(id, 1, lock)
+	if grown := chargedBytes(w.v()) - before; w.driver(id).PythonLock != lock || grown < int64(len(lock)) {
+		t.Errorf("%d bytes are stored and %d are charged, want %d", len(w.driver(id).PythonLock), grown, len(lock))
 	}
 }
 
