@@ -94,7 +94,6 @@ var (
 //  1. the full ID of a driver or an application, also as Spark prints it;
 //  2. a prefix of an ID that includes a digit;
 //  3. the name of the driver or of an application, which means the job of that name that who has submitted last.
-//     For a verified user, unverified jobs count only if no verified job has the name.
 //
 // A shorter prefix, such as "d" or "app-", can only be a name. It would otherwise stand for whichever job happens
 // to be the only one, and a kill could hit a stranger.
@@ -121,14 +120,22 @@ func resolveJob(v *fsm.View, who api.Reader, text string, unique bool) (*model.J
 			return onlyJob(byPrefix, fmt.Sprintf("prefix %.64q", id), "job", "use a longer prefix")
 		}
 	}
-	name := jobName{v: v, who: who, name: text, onlyVerified: who.Principal != "" && !who.Unverified}
-	j, err := name.resolve(unique)
-	if j == nil && err == nil && name.onlyVerified {
-		name.onlyVerified = false // the user may have submitted without a token
-		j, err = name.resolve(unique)
+	name := jobName{v, who, text}
+	recent := name.recentJobs()
+	if unique {
+		active := slices.DeleteFunc(slices.Clone(recent), func(j *model.Job) bool { return j.State.Terminal() })
+		// A job that is being killed already, such as the old version after --replace, is no second choice. Its
+		// replacement stands for it even after that has terminated.
+		replaced := len(recent) > 0 && slices.MinFunc(recent, latestFirst).Spec.Replace
+		if replaced || slices.ContainsFunc(active, func(j *model.Job) bool { return !j.Killing }) {
+			active = slices.DeleteFunc(active, func(j *model.Job) bool { return j.Killing })
+		}
+		if len(active) > 0 {
+			return onlyJob(active, fmt.Sprintf("name %.64q", text), "active job", "use an ID")
+		}
 	}
-	if j != nil || err != nil {
-		return j, err
+	if latest := name.latestJob(recent); latest != nil {
+		return latest, nil
 	}
 	if _, err := findSchedule(v, who, api.ScheduleRef{Name: text}); err == nil {
 		return nil, model.RejectUnknownJob.Err(fmt.Sprintf("schedule %.64q has no run on record: "+
@@ -184,35 +191,11 @@ type jobName struct {
 	v    *fsm.View
 	who  api.Reader
 	name string
-	// onlyVerified leaves out the jobs that were submitted without a credential. If tokens are optional, anybody can
-	// submit those under the user's name.
-	onlyVerified bool
-}
-
-// resolve returns the job that the name means, or nil if there is none. See findUniqueJob for unique.
-func (n jobName) resolve(unique bool) (*model.Job, error) {
-	recent := n.recentJobs()
-	if unique {
-		active := slices.DeleteFunc(slices.Clone(recent), func(j *model.Job) bool { return j.State.Terminal() })
-		// A job that is being killed already, such as the old version after --replace, is no second choice. Its
-		// replacement stands for it even after that has terminated.
-		replaced := len(recent) > 0 && slices.MinFunc(recent, latestFirst).Spec.Replace
-		if replaced || slices.ContainsFunc(active, func(j *model.Job) bool { return !j.Killing }) {
-			active = slices.DeleteFunc(active, func(j *model.Job) bool { return j.Killing })
-		}
-		if len(active) > 0 {
-			return onlyJob(active, fmt.Sprintf("name %.64q", n.name), "active job", "use an ID")
-		}
-	}
-	return n.latestJob(recent), nil
 }
 
 // owns limits an operator to their own jobs too, so that `hearth kill etl` cannot hit a stranger. Without
 // authentication a browser has no user name, so all jobs count.
-func (n jobName) owns(user string, verified bool) bool {
-	if n.onlyVerified && !verified {
-		return false
-	}
+func (n jobName) owns(user string) bool {
 	ownsAll := n.who.Principal == "" && n.who.Role == model.RoleOperator
 	return ownsAll || user == n.who.Principal
 }
@@ -225,7 +208,7 @@ func (n jobName) recentJobs() []*model.Job {
 			found.add(n.v, j.ID, j.Spec.MergedInto())
 		}
 	}
-	maps.DeleteFunc(found, func(_ model.JobID, j *model.Job) bool { return !n.owns(j.Spec.User, j.Verified) })
+	maps.DeleteFunc(found, func(_ model.JobID, j *model.Job) bool { return !n.owns(j.Spec.User) })
 	return slices.Collect(maps.Values(found))
 }
 
@@ -242,13 +225,13 @@ func (n jobName) latestJob(recent []*model.Job) (latest *model.Job) {
 	n.v.History(func(rec *model.HistoryRecord) bool {
 		// Without a credential, an application can declare another user than its driver.
 		mayDiffer := !rec.Verified && rec.MergedInto() != ""
-		mayOwn := mayDiffer || n.owns(rec.User, rec.Verified)
+		mayOwn := mayDiffer || n.owns(rec.User)
 		if rec.Name != n.name || !mayOwn || rec.SubmittedTick < latestTick {
 			return rec.EndedTick >= latestTick
 		}
 		j, _ := n.v.JobOrEvicted(jobID(n.v, rec.ID, rec.MergedInto())) // jobID returns an ID that is on record
 		isLater := latest == nil || latestFirst(j, latest) < 0
-		if isLater && n.owns(j.Spec.User, j.Verified) {
+		if isLater && n.owns(j.Spec.User) {
 			latest, latestTick = j, j.SubmittedTick
 		}
 		return true

@@ -63,32 +63,6 @@ func TestFindJob_NameMeansTheLatestSubmission(t *testing.T) {
 	want(findUniqueJob, second, "none is active")
 }
 
-func TestFindJob_VerifiedUsersNamePrefersVerifiedJobs(t *testing.T) {
-	r := newListRig(t)
-	want := func(id model.JobID, when string) {
-		t.Helper()
-		for _, unique := range []bool{false, true} {
-			if j, err := resolveJob(r.View(), api.Reader{Principal: teststate.Owner}, "etl", unique); err != nil {
-				t.Errorf("%s: got %v, want %s", when, err, id)
-			} else if j.ID != id {
-				t.Errorf("%s: got %s, want %s", when, j.ID, id)
-			}
-		}
-	}
-	submit := func(verified bool) model.JobID {
-		r.Unverified = !verified
-		return r.register(batchJob("etl", 1, 64))
-	}
-	want(submit(false), "there is no verified job")
-	own := submit(true)
-	submit(false)
-	want(own, "the verified job is active")
-	r.Unverified = false
-	r.kill(own)
-	r.evict(own)
-	want(own, "the verified job is only in the history")
-}
-
 func TestOtherQueues_ListsThoseOfADriversApplications(t *testing.T) {
 	state := teststate.New(t)
 	apps := []model.JobID{state.FinishedSparkApp()}
