@@ -15,6 +15,10 @@ import (
 // ForeignDir is the subdirectory of a Root into which a removal moves the foreign directories that it finds.
 const ForeignDir = ".foreign"
 
+// ForeignPrefix starts the name of everything that a removal moves into ForeignDir. Such an entry can be a symlink,
+// because a job can replace the directory just before the move.
+const ForeignPrefix = "uid"
+
 // Root is a directory below which jobs have directories of their own.
 //
 // A job can move a colleague's directory into its own, with files that it can neither read nor remove. Below
@@ -89,7 +93,7 @@ func (r Root) setAside(dir int, name string, st *unix.Stat_t) error {
 		return err
 	}
 	defer aside.Close()
-	return unix.Renameat(dir, name, int(aside.Fd()), fmt.Sprintf("uid%d-%s", st.Uid, rand.Text()[:8]))
+	return unix.Renameat(dir, name, int(aside.Fd()), fmt.Sprintf("%s%d-%s", ForeignPrefix, st.Uid, rand.Text()[:8]))
 }
 
 // Unlink removes a file, but not a directory.

@@ -153,6 +153,7 @@ func TestCleaner_DeletesForeignDirectoryAfterAMonth(t *testing.T) {
 			w := m.Worker.Dir
 			m.Sh(nil, "touch spared; ln -s $PWD team/proj/link; chown 5003 team/proj/private; touch -d 2001-01-01 team/proj")
 			m.WantSetAside(dir, func(m testhost.Mover) error { return w.RemoveScratch(m.Request.Ref.Job) })
+			m.Sh(nil, "mkdir system; ln -s $PWD/system "+w.Path()+"/.foreign/uid5002-PLANTED")
 			cleanAt := func(now time.Time) {
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(now))
@@ -168,6 +169,7 @@ func TestCleaner_DeletesForeignDirectoryAfterAMonth(t *testing.T) {
 			cleanAt(time.Now().AddDate(0, 0, 31))
 			m.WantFound("key", 0)
 			m.WantFound("spared", 1)
+			m.Sh(nil, "test -d system")
 			m.Sh(nil, `test -z "$(find local `+w.Path()+`/.foreign -mindepth 1)"`)
 		})
 	}

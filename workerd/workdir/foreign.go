@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,7 +21,8 @@ import (
 const MaxForeignAge = 30 * 24 * time.Hour
 
 // ExpireForeign deletes the directories in dirtree.ForeignDir, also on other volumes, in which nothing has changed
-// for MaxForeignAge. It returns their paths.
+// for MaxForeignAge. It returns their paths. This is the one place where root deletes what a job could not, because
+// nothing else would free that disk space.
 func (w *Dir) ExpireForeign(ctx context.Context, now time.Time) (deleted []string, err error) {
 	cutoff := now.Add(-MaxForeignAge)
 	for _, name := range jobfile.Names(w.Root(), dirtree.ForeignDir) {
@@ -36,7 +38,8 @@ func (w *Dir) ExpireForeign(ctx context.Context, now time.Time) (deleted []strin
 
 // expireForeignEntry expires a directory, or a link from linkForeign together with its target.
 func (w *Dir) expireForeignEntry(ctx context.Context, entry string, cutoff time.Time) (gone bool, err error) {
-	if dir, err := w.Root().Readlink(entry); err == nil {
+	fromJob := strings.HasPrefix(filepath.Base(entry), dirtree.ForeignPrefix)
+	if dir, err := w.Root().Readlink(entry); err == nil && !fromJob {
 		targetGone := true // InAppDir skips a directory that an operator has removed
 		err = w.InAppDir(dir, func(root dirtree.Root) (err error) {
 			targetGone, err = removeIfUnchanged(ctx, root, dirtree.ForeignDir, cutoff)
