@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	_ "embed" // for go:embed
@@ -32,9 +33,9 @@ type action int
 
 const (
 	unchanged action = iota
-	replace          // missing, or as the previous run wrote it
+	replace          // missing or outdated
 	edited           // changed only by the operator
-	conflict         // changed by the operator, and outdated
+	conflict         // a credential that the operator has changed, and that is outdated
 )
 
 // file is a file in the configuration directory.
@@ -47,6 +48,11 @@ type file struct {
 	replaced string
 	// onlyMasters is set if text replaces settings that differ only in the list of masters.
 	onlyMasters bool
+	// changedByHand is set if the file has changed since the installer last wrote it.
+	changedByHand bool
+	// generated is the text of a configuration file without the operator's edits.
+	generated string
+	overrides []override
 }
 
 // isSharedKey reports whether a file is a key that all hosts or users have, and that renewing does not change.
@@ -75,17 +81,6 @@ func (f file) readAtStart() bool { return f.isConfig() || f.name == bundle.Spark
 // withoutMasters removes the settings of configTemplate that only serve to join a cluster.
 func withoutMasters(text string) string {
 	return regexp.MustCompile(`(?m)^  (join|bootstrap_expect) = .*$`).ReplaceAllString(text, "")
-}
-
-// howToApply says how a running daemon gets the operator's edits. Credentials need no step.
-func (in *installer) howToApply(f file) string {
-	switch {
-	case !f.isConfig():
-		return ""
-	case f.role == tlsconf.RoleMaster:
-		return "; to apply new edits, restart the master" + in.restartCost()
-	}
-	return "; to apply new edits, run hearth worker restart --config " + in.Layout.path(f.name)
 }
 
 func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
@@ -131,6 +126,10 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 	f := file{name: name, text: text, role: role}
 	current, err := os.ReadFile(in.Layout.path(name))
 	written := in.previous.Digests[name]
+	f.changedByHand = digest(string(current)) != written
+	if f.isConfig() {
+		f.generated = text
+	}
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		in.fail("files", "%v", err)
@@ -141,13 +140,14 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 			"add the lines of %s to %s in the cluster's directory, and run hearth cluster renew; "+
 			"or, if hearth operator secrets rekey has succeeded, delete the old lines on this host",
 			in.Layout.path(name), name)
-	case err != nil || digest(string(current)) == written:
+	case err == nil && f.isConfig():
+		f.planConfig(in.previous.Generated[name], string(current))
+	case err != nil || !f.changedByHand:
 		f.action = replace
-		f.onlyMasters = f.isConfig() && withoutMasters(string(current)) == withoutMasters(text)
 		if isSharedKey(name) {
 			f.replaced = string(current)
 		}
-	case digest(text) == written && !in.awaitsMerge(f):
+	case digest(text) == written:
 		f.action = edited
 	case name == bundle.SecretsKeyFile: // the last step of a rotation removes lines, and the bundle has the others
 		f.action = replace
@@ -158,9 +158,16 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 	return f
 }
 
-// awaitsMerge reports whether an earlier installation has left a new version beside a configuration file.
-func (in *installer) awaitsMerge(f file) bool {
-	return f.isConfig() && exists(in.Layout.path(f.name+".new"))
+// planConfig keeps the edits that the operator has made to previous, which the previous run generated.
+func (f *file) planConfig(previous, current string) {
+	if current != previous {
+		f.text, f.overrides = merge(previous, f.generated, current)
+	}
+	if f.text == current {
+		f.action = edited
+		return
+	}
+	f.action, f.onlyMasters = replace, withoutMasters(current) == withoutMasters(f.text)
 }
 
 // configValues is the input of configTemplate.
@@ -204,6 +211,8 @@ func (in *installer) write() error {
 		r.Proxy = &in.proxy
 	}
 	maps.Copy(r.Digests, in.previous.Digests)
+	r.Generated = map[string]string{}
+	maps.Copy(r.Generated, in.previous.Generated)
 	if err := in.makeDirs(); err != nil {
 		return err
 	}
@@ -214,7 +223,12 @@ func (in *installer) write() error {
 		if err := in.writeFile(f); err != nil {
 			return err
 		}
-		r.Digests[f.name] = digest(f.text)
+		if f.action != edited {
+			r.Digests[f.name] = digest(f.text)
+		}
+		if f.isConfig() {
+			r.Generated[f.name] = f.generated
+		}
 	}
 	return statefile.Write(in.Layout.path(recordFile), r)
 }
@@ -222,24 +236,43 @@ func (in *installer) write() error {
 func (in *installer) reportFiles() {
 	var written []string
 	for _, f := range in.files {
-		switch path := in.Layout.path(f.name); f.action {
-		case replace:
+		path := in.Layout.path(f.name)
+		merged := f.isConfig() && f.text != f.generated
+		if merged || f.action == edited {
+			in.reportEdits(path, f.overrides)
+		}
+		if f.action == replace {
 			top, _, _ := strings.Cut(f.name, "/")
 			written = append(written, top)
 			if f.replaced != "" {
 				in.warn("files", "the bundle changes the key in %s: the old one is kept in %s; "+
 					"delete that if you meant to change it", path, in.Layout.path(f.backupName()))
 			}
-		case edited:
-			in.report("keep", "files", "%s, which was edited%s", path, in.howToApply(f))
-		case conflict:
-			in.warn("files", "%s was edited and stays as it is: merge %[1]s.new into it, then delete that", path)
-		case unchanged:
 		}
 	}
 	if len(written) > 0 {
 		in.report("write", "files", "in %s: %s", in.Layout.configDir, strings.Join(slices.Compact(written), ", "))
 	}
+}
+
+func (in *installer) reportEdits(path string, overrides []override) {
+	var keys []string
+	for _, o := range overrides {
+		keys = append(keys, o.key)
+		if !o.conflict {
+			continue
+		}
+		value := cmp.Or(o.generated, "the default")
+		if text, err := strconv.Unquote(value); err == nil { // a proxy may have a password
+			value = strconv.Quote(config.WithoutCredentials(text))
+		}
+		in.warn("files", "%s keeps your %s, which would otherwise change to %s: check that yours is still right",
+			path, o.key, value)
+	}
+	if len(keys) > 0 {
+		path += ", which override " + strings.Join(keys, ", ")
+	}
+	in.report("keep", "files", "your edits in %s", path)
 }
 
 // makeDirs lets the master read its directories. Only root may change them, because root writes there.
@@ -287,8 +320,6 @@ func (in *installer) writeFile(f file) error {
 		return nil
 	case f.text == "":
 		return os.RemoveAll(path)
-	case f.action == conflict:
-		path += ".new"
 	}
 	if f.action != unchanged {
 		if err := atomicfile.Write(path, []byte(f.text), datadir.FileMode); err != nil {

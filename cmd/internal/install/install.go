@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/cmd/internal/bundle"
@@ -47,6 +48,8 @@ type record struct {
 	Proxy      *config.Proxy `json:"proxy,omitempty"` // nil if there has never been one
 	// Digests has the SHA-256 of each file as Run wrote it. A file that differs has been edited.
 	Digests map[string]string `json:"digests"`
+	// Generated has each configuration file without the operator's edits. It is the base of the next merge.
+	Generated map[string]string `json:"generated"`
 	// Current has the start time of each daemon whose files differ from what it has read at most in the list of
 	// masters.
 	Current map[tlsconf.Role]time.Time `json:"current,omitempty"`
@@ -193,6 +196,12 @@ func (in *installer) load(role tlsconf.Role, f file) (err error) {
 		in.master, _, err = config.LoadMaster(path, env, nil)
 	} else {
 		in.worker, _, err = config.LoadWorker(path, env, nil)
+	}
+	var invalid *config.Error
+	if errors.As(err, &invalid) {
+		for i, p := range invalid.Problems { // the operator cannot correct the temporary file
+			invalid.Problems[i].Source = strings.Replace(p.Source, path, in.Layout.path(f.name), 1)
+		}
 	}
 	return err
 }

@@ -189,23 +189,31 @@ func TestRun_KeepsEdits(t *testing.T) {
 	write(path, mine)
 	must(must(ca.Open(filepath.Join(h.cluster.Dir(), bundle.CADir))).Revoke("worker/" + workerHost))
 	write(h.Layout.path(revoked), read(filepath.Join(h.cluster.Dir(), bundle.CADir, tlsconf.RevokedFile)))
-	h.wantNoChange(t, "keep .*revoked.pem.*keep .*worker.hcl.*hearth worker restart"+succeeds)
+	h.wantNoChange(t, "keep .*revoked.pem.*keep .*worker.hcl"+succeeds)
 
 	must(secretkeys.AddKey(filepath.Join(h.cluster.Dir(), bundle.SecretsKeyFile)))
 	h.renew()
 	write(h.software+"/uv", "#!/bin/sh")
-	h.run(t, "merge .*worker.hcl.new"+succeeds)
-	if read(path) != mine || !strings.Contains(read(path+".new"), h.software+"/uv") {
-		t.Errorf("got:\n%s\nwant the edited file, and uv in the new one", read(path))
+	h.run(t, "keep [^\n]*worker.hcl.*write [^\n]*worker.hcl"+succeeds)
+	if got := read(path); !strings.Contains(got, "\n  cores  = 8") || !strings.Contains(got, h.software+"/uv") {
+		t.Errorf("got:\n%s\nwant the edit and uv", got)
 	}
 	for name, want := range h.Bundle.Files {
 		if read(h.Layout.path(name)) != want {
 			t.Errorf("%s is not that of the new bundle", name)
 		}
 	}
-	h.wantNoChange(t, "merge .*worker.hcl.new"+succeeds)
-	check(os.Remove(path + ".new"))
 	h.wantNoChange(t, "keep .*worker.hcl"+succeeds)
+
+	write(path, strings.Replace(read(path), "join = [", `join = ["mine", `, 1))
+	must(h.cluster.Add([]string{"127.77.0.3"}, true))
+	h.renew()
+	h.run(t, `WARN +files [^\n]*your gossip.join[^\n]*"127.77.0.3"`+succeeds)
+	h.wantNoChange(t, "keep [^\n]*worker.hcl[^\n]*gossip.join"+succeeds)
+
+	write(path, strings.Replace(read(path), "cores  =", "coers =", 1))
+	check(os.Remove(h.software + "/uv"))
+	h.wantNoChange(t, `worker.hcl:\d+.*no such key`)
 }
 
 // fakeDaemon starts a process that passes for both daemons, and returns its ID.

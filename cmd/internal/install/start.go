@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
@@ -64,22 +66,26 @@ func (in *installer) running(role tlsconf.Role) (e localcluster.Endpoints, ok bo
 	return e, err == nil && slices.Contains(proc.Cmdline(e.PID), in.Layout.configFile(role))
 }
 
-// unapplied reports whether a file is newer than its daemon. An earlier run may have written it, and then
-// stopped because of --no-start or an interruption.
-func (in *installer) unapplied(f file) bool {
-	if f.action != unchanged {
-		return f.action == replace
-	}
-	return in.newerThanDaemon(f)
-}
+// unapplied reports whether a file is newer than its daemon. The operator may have edited it, or an earlier run may
+// have written it, and then stopped because of --no-start or an interruption.
+func (in *installer) unapplied(f file) bool { return f.action == replace || in.newerThanDaemon(f) }
 
 func (in *installer) newerThanDaemon(f file) bool {
 	written, err := os.Stat(in.Layout.path(f.name))
-	if err != nil {
-		return false
-	}
-	started, err := os.Stat(in.Layout.endpointsFile(f.role))
-	return err == nil && written.ModTime().After(started.ModTime())
+	return err == nil && in.startedBefore(f.role, written.ModTime())
+}
+
+func (in *installer) startedBefore(role tlsconf.Role, t time.Time) bool {
+	started, err := os.Stat(in.Layout.endpointsFile(role))
+	return err == nil && started.ModTime().Before(t)
+}
+
+// hasNewUV reports whether uv has changed since the worker looked for it at its start. It uses the ctime, because
+// installers preserve the modification time.
+func (in *installer) hasNewUV() bool {
+	var st unix.Stat_t
+	err := unix.Stat(in.worker.Worker.Python.UV, &st)
+	return err == nil && in.startedBefore(tlsconf.RoleWorker, time.Unix(st.Ctim.Unix()))
 }
 
 // currentDaemons returns record.Current. It must run before the files are written.
@@ -95,11 +101,10 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 			switch {
 			case f.role != role || !f.readAtStart():
 				return false
-			case f.action != unchanged && !f.onlyMasters:
+			case f.action == replace && !f.onlyMasters:
 				return true
 			}
-			changedByHand := f.action == unchanged && digest(f.text) != in.previous.Digests[f.name]
-			applied := wasCurrent && !changedByHand
+			applied := wasCurrent && !f.changedByHand
 			return !applied && in.newerThanDaemon(f)
 		}
 		if !slices.ContainsFunc(in.files, differs) {
@@ -112,6 +117,9 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 // needsRestart reports whether a running daemon lacks a setting that it needs. A member of the cluster learns the
 // masters from gossip, so only a daemon that has yet to join needs a new list of them.
 func (in *installer) needsRestart(ctx context.Context, role tlsconf.Role, pid int) bool {
+	if role == tlsconf.RoleWorker && in.hasNewUV() {
+		return true
+	}
 	changed := func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) }
 	if !slices.ContainsFunc(in.files, changed) {
 		return false

@@ -76,6 +76,31 @@ func TestRun_OtherMastersNeedNoRestart(t *testing.T) {
 	h.install(t, "master +has new settings[^\n]*cluster install\n.*worker +is running")
 }
 
+func TestRun_AppliesEdits(t *testing.T) {
+	for _, added := range [][]string{nil, {"127.77.0.3"}} {
+		h, _ := runningHost(t, "")
+		h.install(t, "master +is running.*worker +is running")
+		for _, role := range h.Bundle.Roles(masterHost) {
+			write(h.Layout.configFile(role), read(h.Layout.configFile(role))+"# edited\n")
+		}
+		if added != nil { // new masters alone need no restart
+			must(h.cluster.Add(added, true))
+		}
+		h.install(t, "master +has new settings.*reload worker")
+	}
+}
+
+func TestRun_ReloadsWorkerForNewUV(t *testing.T) {
+	h, _ := runningHost(t, "")
+	write(h.software+"/uv", "#!/bin/sh")
+	h.install(t, "reload worker")
+	// The worker has started with these settings, but with an earlier uv at the same path.
+	check(os.Chtimes(h.Layout.path("worker.hcl"), time.Time{}, time.Now().Add(-time.Hour)))
+	h.install(t, "master +is running.*reload worker")
+	check(os.Chtimes(h.Layout.endpointsFile(tlsconf.RoleWorker), time.Time{}, time.Now()))
+	h.install(t, "worker +is running")
+}
+
 func TestRun_SecretCopiedByHandNeedsRestart(t *testing.T) {
 	h, _ := runningHost(t, "")
 	h.install(t, "master +is running")
