@@ -4,5 +4,7 @@ set -e
 
 [ ! -d /run/systemd/system ] || systemctl daemon-reload
 if [ "$1" = purge ]; then
-	echo "hearth: keys and data are left in /etc/hearth, /var/lib/hearth-master, /var/lib/hearth-worker and /var/lib/hearth-work"
+	for dir in /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker /var/lib/hearth-work; do
+		[ -z "$(ls -A "$dir" 2>/dev/null)" ] || echo "hearth: keys or data are left in $dir"
+	done
 fi
