@@ -286,7 +286,7 @@ func (in *installer) checkDisk(dir string, holdsPrograms bool) {
 
 func (in *installer) checkCgroups() {
 	for _, controller := range []string{"memory", "cpu", "pids"} {
-		if err := in.checkController(controller); err != nil {
+		if err := in.checkController(controller, unix.Access); err != nil {
 			in.warn("cgroups", "the worker cannot enforce limits, because %v", err)
 			return
 		}
@@ -294,15 +294,17 @@ func (in *installer) checkCgroups() {
 	in.ok("cgroups", "memory, cpu, pids")
 }
 
-func (in *installer) checkController(name string) error {
+func (in *installer) checkController(name string, access func(path string, mode uint32) error) error {
 	dir, v2, err := cgroup.Self("/", name)
 	available, _ := cgroup.Dir(cgroup.Mount).Read("cgroup.controllers") // only v2 has it
 	disabled := v2 && !slices.Contains(strings.Fields(available), name)
 	// With v2, the worker cannot share the shell's cgroup.
-	canShare := !v2 && unix.Access(string(dir), unix.W_OK) == nil
+	canShare := !v2 && access(string(dir), unix.W_OK) == nil
 	switch {
 	case err != nil || disabled:
 		return fmt.Errorf("the %s controller is missing: enable it in the kernel or the container", name)
+	case errors.Is(access(closestExisting(string(dir)), unix.W_OK), unix.EROFS):
+		return fmt.Errorf("the %s controller is read-only: mount it read-write in %s", name, cgroup.Mount)
 	case !in.Layout.systemd && !canShare:
 		return errors.New("it has no cgroup of its own: " +
 			"run it in a systemd unit with Delegate=yes, such as the package's")

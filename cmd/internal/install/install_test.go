@@ -175,6 +175,17 @@ func TestRun_TakesPythonIndexFromBundle(t *testing.T) {
 	}
 }
 
+func TestCheckController_RefusesReadOnlyCgroups(t *testing.T) {
+	in := installer{Options: Options{Layout: Layout{systemd: true}}}
+	if err := in.checkController("memory", func(string, uint32) error { return nil }); err != nil {
+		t.Skip(err)
+	}
+	err := in.checkController("memory", func(string, uint32) error { return syscall.EROFS })
+	if !strings.Contains(fmt.Sprint(err), "read-only") {
+		t.Errorf("got %v, want an error about the mount", err)
+	}
+}
+
 func TestLookupAccount_PrintsTheCommands(t *testing.T) {
 	if _, err := lookupAccount("hearth-missing"); !strings.HasSuffix(fmt.Sprint(err), "; useradd --system --user-group "+jobsUser) {
 		t.Errorf("got %v, want commands to paste", err)
