@@ -131,6 +131,10 @@ func (r *hostRemoval) run(s cmdutil.Streams, yes bool) error {
 	if err != nil {
 		return err
 	}
+	if left := len(r.dir.Masters) - 1; left%2 == 0 && slices.Contains(r.dir.Masters, r.host) {
+		_, _ = fmt.Fprintf(r.progress, "warning: the remaining %d masters survive no more failures than %d; "+
+			"add a master with hearth cluster add --as-master\n", left, left-1)
+	}
 	question := fmt.Sprintf("Remove %s from %s, and revoke its certificates?", r.host, r.dir.Name)
 	if err := cmdutil.Confirm(s, yes || !s.Interactive(), "cluster remove", question); err != nil {
 		return err
@@ -254,10 +258,6 @@ func (r *hostRemoval) nextSteps() string {
      hearth user renew NAME`, r.host, r.dir.Name, r.dir.Dir())
 	if r.dir.DNSName != "" {
 		text += fmt.Sprintf("\n4. Make sure that %s does not resolve to %s.", r.dir.DNSName, r.host)
-	}
-	if n := len(r.dir.Masters); n%2 == 0 {
-		text += fmt.Sprintf("\n\n%d masters survive no more failures than %d. ", n, n-1) +
-			"Add one with hearth cluster add --as-master."
 	}
 	return text
 }
