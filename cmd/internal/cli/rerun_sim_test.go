@@ -135,3 +135,32 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 		}
 	})
 }
+
+func TestSimRerun_WarnsIfTheScheduleHasChanged(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+		}
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		script := filepath.Join(t.TempDir(), "etl.py")
+		submit := func(code string) {
+			if err := os.WriteFile(script, []byte(code), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s.match("spark submit --name nightly --schedule @yearly --time-zone Europe/Berlin "+script, 0)
+		}
+		run := func(line string, patterns ...string) { s.match("kill --wait "+s.match(line, 0, patterns...), 0) }
+		submit("v1")
+		run("schedule run --detach nightly")
+		time.Sleep(2 * time.Second)
+		run("rerun --detach nightly", `keeps the due time \S+\n(hearth: executors .*\n)?driver-`)
+		submit("v2")
+		for range 2 { // the second repeats a job that is newer than the change
+			run("rerun --detach nightly", "runs the old code", "hearth schedule run nightly",
+				`--env HEARTH_SCHEDULED_TIME=[\dT:+-]+ --env TZ=Europe/Berlin -c spark.executorEnv.TZ=Europe/Berlin$`)
+		}
+	})
+}

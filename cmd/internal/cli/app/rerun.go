@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -74,8 +75,33 @@ func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string)
 	}
 	if job.ScheduledTime != "" {
 		_, _ = fmt.Fprintf(w, "hearth: %s keeps the due time %s\n", id, safetext.Line(job.ScheduledTime))
+		warnOfOldCode(ctx, c, w, job)
 	}
 	if len(job.Replaces) > 0 {
 		printReplaced(ctx, c, w, id)
 	}
+}
+
+// warnOfOldCode warns if a rerun's schedule was submitted again after the due time. It does not compare the
+// submissions, because the masters mask them for everyone but an authenticated owner.
+func warnOfOldCode(ctx context.Context, c *cmdutil.Session, w io.Writer, job api.JobView) {
+	schedule, err := c.Schedule(ctx, api.ScheduleRef{User: job.User, Name: job.Name})
+	if err != nil { // it may have been deleted
+		return
+	}
+	due, _ := time.Parse(time.RFC3339, job.ScheduledTime) // the masters have formatted both
+	updated, _ := time.Parse(time.RFC3339, schedule.SubmittedAt)
+	if updated.Unix() <= due.Unix() {
+		return
+	}
+	flags := fmt.Sprintf("--env %s=%s --env TZ=%s", model.EnvScheduledTime, job.ScheduledTime, schedule.TimeZone)
+	if v, _ := readSubmission(ctx, c, api.SubmissionRequest{Job: string(job.ID)}); v.Spark {
+		flags += " -c spark.executorEnv.TZ=" + schedule.TimeZone
+	}
+	_, _ = fmt.Fprintf(safetext.NewWriter(w),
+		"hearth: warning: the schedule was updated since then, but %s runs the old code and settings\n"+
+			"hearth: to run the new code for the current time, use `hearth kill --wait %[1]s`, "+
+			"then `hearth schedule run %[2]s`\n"+
+			"hearth: for the same due time, submit the new code without --schedule and --time-zone, and add %[3]s\n",
+		job.ID, safetext.ShellWord(job.Name, "NAME"), flags)
 }
