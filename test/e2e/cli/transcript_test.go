@@ -207,7 +207,7 @@ func newMask(t *testing.T) []masking {
 		out = append(out,
 			masking{regexp.MustCompile(`- ALARM .* SHARED_ACCOUNT: ` + wrapped), ""},
 			masking{regexp.MustCompile(`is degraded: users' jobs share one Unix account\.`), "is healthy."},
-			masking{regexp.MustCompile(`is down; and 2 more problems\.`), "is down; the next master failure costs the quorum."})
+			masking{regexp.MustCompile(`;\s+users'\s+jobs\s+share\s+one\s+Unix\s+account\.`), "."})
 	}
 	// The machine's disk may be nearly full.
 	out = append(out, masking{regexp.MustCompile(`- SCRATCH_LOW ` + wrapped), ""},

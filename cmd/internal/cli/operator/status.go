@@ -120,13 +120,13 @@ func checkLeader(w io.Writer, st api.Staleness, q api.Quorum) error {
 }
 
 func statusTable(w io.Writer, v StatusView) error {
-	cmdutil.Paragraph(w, "", v.Health.Text)
+	cmdutil.Paragraph(w, "", healthText(v.Health))
 	_, _ = fmt.Fprintln(w)
 	printFacts(w, v)
 	if err := capacityTable(w, v.Workers); err != nil {
 		return err
 	}
-	printAttention(w, v.Attention)
+	printAttention(w, nameWorkers(v, cmdutil.IsWide(w)))
 	_, _ = fmt.Fprintln(w)
 	if err := mastersTable(w, v.Masters); err != nil {
 		return err
@@ -136,6 +136,35 @@ func statusTable(w io.Writer, v StatusView) error {
 	}
 	_, _ = fmt.Fprintln(w)
 	return printJobs(w, v)
+}
+
+// healthText names every problem. ClusterHealth.Text only counts those that do not fit a line, and a reader would
+// compare that count with the list of what needs attention, which has different entries.
+func healthText(h attention.ClusterHealth) string {
+	start, _, hasProblems := strings.Cut(h.Text, ": ")
+	if !hasProblems {
+		return h.Text
+	}
+	return start + ": " + strings.Join(h.Problems, "; ") + "."
+}
+
+// nameWorkers returns a copy of v.Attention in which the items about a worker have its name, and its ID only if
+// keepIDs is set or the worker has no name.
+func nameWorkers(v StatusView, keepIDs bool) []attention.Item {
+	names := map[string]string{}
+	for _, x := range v.Workers {
+		names[string(x.ID)] = workerName(x)
+	}
+	items := slices.Clone(v.Attention)
+	for i, item := range items {
+		if name := names[item.Subject]; name != "" {
+			items[i].Name = name
+			if !keepIDs {
+				items[i].Subject = ""
+			}
+		}
+	}
+	return items
 }
 
 func printFacts(w io.Writer, v StatusView) {

@@ -125,3 +125,29 @@ func TestStatus_SaysHowLongAProblemHasLasted(t *testing.T) {
 		wantWords(t, render(t, cmdutil.FormatWide, table), "(since 1999-12-31T23:59:10Z)")
 	})
 }
+
+func TestStatus_NamesEveryProblemAndWorker(t *testing.T) {
+	up := api.MasterView{Voter: true, Alive: true, Healthy: true}
+	v := statusOf(api.ClusterView{
+		Staleness: api.Staleness{Leader: "m1"},
+		Masters:   []api.MasterView{up, up, {Voter: true}},
+		Workers: []api.WorkerView{
+			{ID: "worker-a", Name: "node1", State: model.WorkerUnreachable},
+			{ID: "worker-b", Name: "node2", State: model.WorkerAlive},
+		},
+		Alarms: []api.AlarmView{{Kind: api.AlarmWorkerUnhealthy, Subject: "worker-b"}},
+	})
+	var out strings.Builder
+	if err := statusTable(&out, v); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{
+		"is down; the next master failure costs the quorum; 1 worker is unreachable; 1 worker is unhealthy.",
+		"WORKER_UNREACHABLE node1:", "ALARM node2:",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
+	}
+}
