@@ -38,7 +38,7 @@ def test_submit_passes_its_arguments_and_shows_warnings(script, capsys):
 
 
 def test_errors_name_the_problem(script):
-    with pytest.raises(hearth_spark.HearthError, match="secret for PASSWORD"):
+    with pytest.raises(hearth_spark.HearthError, match="name that you gave for PASSWORD"):
         hearth_spark.submit(script, secrets={"PASSWORD": "no-such-secret"})
     with pytest.raises(hearth_spark.HearthError, match=r"(?s)missing\.py.*missing\.jar"):
         hearth_spark.submit("missing.py", flags=["--jars=missing.jar"])

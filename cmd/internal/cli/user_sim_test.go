@@ -298,3 +298,10 @@ func TestSimUser_RefusedRoleNamesTheCommand(t *testing.T) {
 		vera.match("submit -- true", cmdutil.ExitRejected, "this `hearth submit` command requires the role submitter")
 	})
 }
+
+func TestSimUser_UnknownSecretIsNotTakenForItsVariable(t *testing.T) {
+	runTeam(t, 3, func(_ *testing.T, x team) {
+		x.invite("add ann").match("submit --secret HASH_KEY=typo -- true", cmdutil.ExitUsage,
+			"the name that you gave for HASH_KEY", "hearth secret list")
+	})
+}
