@@ -1,6 +1,9 @@
 package diagnose
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 const (
 	// HeapRemedy is for a Spark executor that has run out of heap. A caller that knows its size can be more specific.
@@ -207,6 +210,26 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 			"or pass its directory as --chdir",
 	},
 	{
+		pattern:  regexp.MustCompile(`\[PATH_NOT_FOUND\].*`),
+		cause:    "an input path does not exist",
+		executor: "check the path, and that all workers see it",
+	},
+	{
+		pattern:  regexp.MustCompile(`\[PATH_ALREADY_EXISTS\].*`),
+		cause:    "the output path already exists",
+		executor: "write elsewhere, or with the mode overwrite",
+	},
+	{
+		pattern:  regexp.MustCompile(`\[TABLE_OR_VIEW_NOT_FOUND\].*`),
+		cause:    "a table or view does not exist",
+		executor: "check its name and catalog",
+	},
+	{
+		pattern:  regexp.MustCompile(`\[UNRESOLVED_COLUMN[.\]].*`),
+		cause:    "a column does not exist",
+		executor: "check its name",
+	},
+	{
 		pattern:  regexp.MustCompile(`^.*Read-only file system.*`),
 		cause:    "a file system is read-only",
 		executor: "write elsewhere; the worker's systemd unit protects /usr, /boot and /etc",
@@ -258,3 +281,21 @@ const (
 
 // MissingModule is the cause of a failed import in Python.
 const MissingModule = "a Python module is missing"
+
+// BuiltinException returns the name of the common Python exception that f quotes, or "". Like Cause, the name is a
+// constant. These exceptions have no rules, because they have no general remedy and a quote already names them.
+func (f Finding) BuiltinException() string {
+	printed, _, _ := strings.Cut(f.Quote, ":")
+	for _, name := range []string{
+		"AssertionError", "AttributeError", "ConnectionError", "ConnectionRefusedError", "ConnectionResetError",
+		"FileExistsError", "FileNotFoundError", "ImportError", "IndentationError", "IndexError", "KeyError",
+		"NameError", "NotImplementedError", "OSError", "OverflowError", "PermissionError", "RecursionError",
+		"RuntimeError", "SyntaxError", "TimeoutError", "TypeError", "UnboundLocalError", "UnicodeDecodeError",
+		"UnicodeEncodeError", "ValueError", "ZeroDivisionError",
+	} {
+		if name == printed {
+			return name
+		}
+	}
+	return ""
+}

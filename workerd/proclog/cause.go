@@ -87,6 +87,8 @@ func Sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnos
 	switch {
 	case !hasSecrets(w, ref):
 		f.Quote = jobfile.SanitizeLine(f.Quote)
+	case f.Cause == "" && f.BuiltinException() != "":
+		f.Host, f.Quote = "", f.BuiltinException()+"; "+withheldTail(ref)
 	case f.Cause == "" && f.Quote != "":
 		f.Host, f.Quote = "", withheldTail(ref)
 	default:

@@ -17,9 +17,18 @@ import (
 
 func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
 	const task = "Exception in task 0.0\nLost task 0.0 in stage 0.0 (TID 0) (sesame executor 0): \n"
+	const spark = "pyspark.errors.exceptions.captured.AnalysisException: "
 	for line, want := range map[string]string{
 		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements FILE, or send your project with --requirements DIR",
-		"ValueError: sesame":                            "see `hearth logs REF`",
+		"ValueError: sesame":                            "ValueError; see `hearth logs REF`",
+		"AssertionError":                                "AssertionError; see `hearth logs REF`",
+		"sesameError: x":                                "see `hearth logs REF`",
+		"KeyErrorsesame":                                "see `hearth logs REF`",
+
+		spark + "[PATH_NOT_FOUND] Path does not exist: file:/sesame.":     "an input path does not exist",
+		spark + "[PATH_ALREADY_EXISTS] Path file:/sesame already exists.": "the output path already exists",
+		spark + "[TABLE_OR_VIEW_NOT_FOUND] The table or view `sesame`":    "a table or view does not exist",
+		spark + "[UNRESOLVED_COLUMN.WITH_SUGGESTION] A column `sesame`":   "a column does not exist",
 	} {
 		for _, r := range []model.ExecutorRef{ref(0), model.DriverIDFor(0, 1).Ref(1)} {
 			w, want := testWorkDir(t), strings.ReplaceAll(want, "REF", r.String())
