@@ -104,8 +104,9 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		if _, ok := t.secrets.get(secretKey(t.callerName(c), secrets[target])); !ok {
 			return reject(model.RejectInvalid,
-				"secret for %s: %s has no secret of that name; create it with `hearth secret set`",
-				target, t.callerName(c)), false
+				"%s has no secret with the name that you gave for %s (not shown, in case it is a value); "+
+					"see `hearth secret list` and `hearth secret set`",
+				t.callerName(c), target), false
 		}
 	}
 	return Result{}, true

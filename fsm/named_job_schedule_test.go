@@ -240,7 +240,7 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 		"omit --replace":         func(s *model.JobSpec) { s.Replace = true },
 		"may not submit to":      func(s *model.JobSpec) { s.Queue = "prod" },
 		"there is no webhook":    func(s *model.JobSpec) { s.Notify = "oncall" },
-		"no secret of that name": func(s *model.JobSpec) { s.Secrets = map[string]string{"PASSWORD": "db"} },
+		"no secret with the name": func(s *model.JobSpec) { s.Secrets = map[string]string{"PASSWORD": "db"} },
 	} {
 		s := nightlyDriver()
 		change(&s)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"regexp"
 	"strings"
 	"syscall"
 
@@ -50,7 +49,7 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 	code := cmdutil.ExitCode(err)
 	var coded *cmdutil.ExitError
 	if !errors.As(err, &coded) || coded.Err != nil {
-		err = explainUnknownSecret(cmdutil.ExplainRole(cmd, err))
+		err = cmdutil.ExplainRole(cmd, err)
 		for line := range strings.SplitSeq(strings.TrimRight(err.Error(), "\n"), "\n") {
 			_, _ = fmt.Fprintln(s.Err, "hearth: "+safetext.Lines(line))
 		}
@@ -206,15 +205,4 @@ func newVersion(s cmdutil.Streams) *cobra.Command {
 	}
 	out.Bind(cmd)
 	return cmd
-}
-
-// explainUnknownSecret rewords the masters' refusal of an unknown secret, in which the variable reads like the secret's
-// name. The masters send no code for this refusal. It returns other errors unchanged.
-func explainUnknownSecret(err error) error {
-	m := regexp.MustCompile(`secret for (\S+): (\S+) has no secret of that name`).FindStringSubmatch(err.Error())
-	if m == nil {
-		return err
-	}
-	return fmt.Errorf("%s has no secret with the name that you gave for %s (not shown, in case it is a value)\n"+
-		"check the name with `hearth secret list`, or create the secret with `hearth secret set`", m[2], m[1])
 }
