@@ -237,9 +237,9 @@ func TestSchedule_SubmissionIsChecked(t *testing.T) {
 	w := newWorld(t).withWorkers(1, 4)
 	w.must(setting("queue.prod.users", "bob"))
 	for want, change := range map[string]func(*model.JobSpec){
-		"omit --replace":         func(s *model.JobSpec) { s.Replace = true },
-		"may not submit to":      func(s *model.JobSpec) { s.Queue = "prod" },
-		"there is no webhook":    func(s *model.JobSpec) { s.Notify = "oncall" },
+		"omit --replace":          func(s *model.JobSpec) { s.Replace = true },
+		"may not submit to":       func(s *model.JobSpec) { s.Queue = "prod" },
+		"there is no webhook":     func(s *model.JobSpec) { s.Notify = "oncall" },
 		"no secret with the name": func(s *model.JobSpec) { s.Secrets = map[string]string{"PASSWORD": "db"} },
 	} {
 		s := nightlyDriver()

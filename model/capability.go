@@ -33,7 +33,7 @@ func Capabilities() map[string]string {
 		CapabilitySecrets: "run workers as root, with TLS and without worker.shared_account; " +
 			"or set worker.shared_secrets",
 		CapabilityOwnerAccount: "run workers as root, with TLS and without worker.shared_account",
-		CapabilityPython: "install uv in the PATH of the workers, for example with `pipx install --global uv`, " +
+		CapabilityPython: "install uv in the PATH of the workers (see docs/operators/python.md), " +
 			"and run `hearth worker restart`",
 		CapabilitySandbox: "set worker.sandbox on root workers with CAP_SYS_ADMIN and Linux 5.8 or later",
 	}

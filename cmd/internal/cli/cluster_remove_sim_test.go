@@ -77,7 +77,7 @@ func TestSimClusterRemove_WorkerThenLeader(t *testing.T) {
 		for _, w := range c.Workers() {
 			w.SlowStarts(5 * time.Second)
 		}
-		r.remove(leader.Host, "--timeout 2s", cmdutil.ExitTimeout, "run this command again")
+		r.remove(leader.Host, "--timeout 2s", cmdutil.ExitTimeout, "2 masters survive", "run this command again")
 		r.remove(leader.Host, "", 0, "removing "+string(leader.ID()), "2 masters survive no more failures than 1")
 		r.remove(leader.Host, "", 0)
 		r.wantWorker(leader.Host, model.WorkerDrained)

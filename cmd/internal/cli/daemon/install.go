@@ -19,7 +19,7 @@ uv. Unless a check fails, write the keys and configuration files, and start the
 daemons. Root uses /etc/hearth and the package's systemd units. Without root or
 systemd, the daemons run in the background until the next reboot.
 
-The command is safe to repeat. It never replaces another cluster's data or a file
+The command is safe to repeat. It never replaces another cluster's data or a value
 that you have edited, and stops no work. BUNDLE, --bind and --spark-home default
 to those of the previous run, so you can delete the bundle, which has private
 keys. If BUNDLE is -, it is read from standard input.`,
