@@ -398,7 +398,7 @@ func exclusives() []Exclusive {
 		{"proto/cluster/v1", []string{"rpc", "rpc/auth", "rpc/convert"}, "only rpc handles wire types"},
 		{"github.com/google/go-containerregistry/...", []string{"deploy/dist"}, "build tooling stays out of the hearth binary"},
 		{"cmd/commandtree", []string{"deploy/dist"}, "it exists only for man pages and completions"},
-		{"github.com/hashicorp/hcl/...", []string{"config"}, "settings are read in one place"},
+		{"github.com/hashicorp/hcl/...", []string{"config", "cmd/internal/install"}, "config reads settings, and only the installer edits them"},
 		{"test/simnet", []string{"test/testcluster"}, testsOnly},
 		{"test/sparktest", nil, testsOnly},
 		{"test/testcluster", nil, testsOnly},

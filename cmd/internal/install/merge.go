@@ -2,13 +2,13 @@ package install
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
-)
 
-// hclToken matches a string, a comment, a word, a newline or a punctuation mark.
-var hclToken = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|(?:#|//).*|(?s:/\*.*?\*/)|\w+|\S|\n`)
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+)
 
 // span is a range of bytes in a configuration file.
 type span struct{ start, end int }
@@ -16,53 +16,43 @@ type span struct{ start, end int }
 // setting is one "name = value". The zero value means that the file lacks the setting.
 type setting struct {
 	span
-	value string // without comments and spaces, so that reformatting is not an edit
+	value string // as JSON, so that reformatting is not an edit
 }
 
 // outline locates the parts of a configuration file. It does not validate them: package config loads the result of
 // a merge before the installer writes it.
 type outline struct {
 	text     string
+	invalid  bool               // text has a syntax error, so its parts are unknown
 	settings map[string]setting // by key, such as "gossip.join"
 	sections map[string]span    // between the braces
 }
 
 func newOutline(text string) outline {
-	o := outline{text, map[string]setting{}, map[string]span{}}
-	var section, key string
-	var word span // the last token outside a value
-	depth := 0    // of the brackets in the value of key
-	for _, at := range hclToken.FindAllStringIndex(text, -1) {
-		token := text[at[0]:at[1]]
-		if depth == 0 && strings.Contains("\n}", token) {
-			key = ""
-		}
-		switch {
-		case token == "\n", token[0] == '#', token[0] == '/':
-		case key != "":
-			if strings.Contains("([{", token) {
-				depth++
-			} else if strings.Contains(")]}", token) {
-				depth--
-			}
-			value := o.settings[key].value
-			if token == "]" {
-				value = strings.TrimSuffix(value, ",")
-			}
-			o.settings[key] = setting{span{word.start, at[1]}, value + token}
-		case token == "=":
-			key = strings.TrimPrefix(section+"."+o.at(word), ".")
-		case token == "{":
-			section = o.at(word)
-			o.sections[section] = span{at[1], len(text)}
-		case token == "}":
-			o.sections[section] = span{o.sections[section].start, at[0]}
-			section = ""
-		default:
-			word = span{at[0], at[1]}
-		}
+	file, problems := hclsyntax.ParseConfig([]byte(text), "", hcl.InitialPos)
+	o := outline{text, problems.HasErrors(), map[string]setting{}, map[string]span{}}
+	body, ok := file.Body.(*hclsyntax.Body)
+	if !ok || o.invalid {
+		return o
+	}
+	o.addSettings("", body)
+	for _, block := range body.Blocks {
+		o.sections[block.Type] = span{block.OpenBraceRange.End.Byte, block.CloseBraceRange.Start.Byte}
+		o.addSettings(block.Type+".", block.Body)
 	}
 	return o
+}
+
+func (o outline) addSettings(prefix string, body *hclsyntax.Body) {
+	for name, attribute := range body.Attributes {
+		value, _ := attribute.Expr.Value(nil) // an invalid expression is unknown, which has no JSON
+		text, err := ctyjson.SimpleJSONValue{Value: value}.MarshalJSON()
+		if err != nil {
+			text = attribute.Expr.Range().SliceBytes([]byte(o.text))
+		}
+		at := attribute.SrcRange
+		o.settings[prefix+name] = setting{span{at.Start.Byte, at.End.Byte}, string(text)}
+	}
 }
 
 func (o outline) at(s span) string { return o.text[s.start:s.end] }
@@ -98,6 +88,9 @@ type override struct {
 // to the operator's file. If both sides have changed a setting, the operator's value wins.
 func merge(previous, next, current string) (merged string, overrides []override) {
 	before, after, result := newOutline(previous), newOutline(next), newOutline(current)
+	if result.invalid {
+		return current, nil
+	}
 	keys := maps.Clone(before.settings)
 	maps.Copy(keys, after.settings)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {

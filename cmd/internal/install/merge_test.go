@@ -16,6 +16,9 @@ func TestMerge(t *testing.T) {
 		"no section":       {"", "a = 1", one, one + "\na = 1\n", "[]"},
 		"no longer set":    {one, "", "s {a = [1]}", "s {}", "[]"},
 		"already merged":   {one, two, two, two, "[]"},
+		"heredoc":          {one, two, "h = <<E\ns {\nE\n" + one, "h = <<E\ns {\nE\n" + two, "[]"},
+		"syntax error":     {"", two, "s {", "s {", "[]"},
+		"invalid value":    {one, two, "s { a = x }", "s { a = x }", "[{s.a [2] true}]"},
 		"deleted":          {one, one, "s {}", "s {}", "[{s.a [1] false}]"},
 		"conflict":         {one, two, "s { a = 3 }", "s { a = 3 }", "[{s.a [2] true}]"},
 	} {
