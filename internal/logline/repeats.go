@@ -2,7 +2,6 @@ package logline
 
 import (
 	"regexp"
-	"sync"
 	"time"
 )
 
@@ -13,7 +12,7 @@ const (
 )
 
 // quantity matches a number or a duration, such as 1m5s.
-var quantity = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\d[\w.]*`) })
+var quantity = regexp.MustCompile(`\d[\w.]*`)
 
 // Repeats keeps a status that is polled, such as the reason why a job waits, from filling the user's screen. The zero
 // value is ready to use. It is not safe for concurrent use.
@@ -26,7 +25,7 @@ type Repeats struct {
 // Allow reports whether to print message now. A new message is always allowed, and an unchanged message ever more
 // rarely. A message in which only numbers have changed, as in a countdown, counts as unchanged.
 func (r *Repeats) Allow(message string) bool {
-	message = quantity().ReplaceAllString(message, "")
+	message = quantity.ReplaceAllString(message, "")
 	if message != r.last {
 		r.last, r.pause = message, 0
 	}
