@@ -282,7 +282,8 @@ func TestSimLogs_DepartedWorker(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
 		err := c.Client().ReadLog(ctx, api.LogRequest{Ref: on[0], Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
-		if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), string(left.ID())) {
+		record, _ := c.View().Worker(left.ID())
+		if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), "on worker "+record.Offer.DisplayName()+", which is gone") {
 			t.Errorf("reading %s: %v, want ErrNotFound naming the worker", on[0], err)
 		}
 	})
