@@ -71,12 +71,12 @@ func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) Result {
 	switch {
 	case len(active) == 0:
 	case scheduled:
-		return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s still runs; "+
-			"wait for it to end, or stop it with `hearth kill --wait %[2]s`", key.Name, active[0])
+		return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s is active or "+
+			"still stopping; wait for its processes to exit, or use `hearth kill --wait %[2]s`", key.Name, active[0])
 	case s.Replace: // it starts only after the others have exited
 	case s.LongRunning():
-		return reject(model.RejectJobActive, "%q still runs as %s, and a rerun would start a second copy; "+
-			"stop it first with `hearth kill --wait %[2]s`", key.Name, active[0])
+		return reject(model.RejectJobActive, "a rerun would start a second copy of %q, because %s is active or "+
+			"still stopping; first use `hearth kill --wait %[2]s`", key.Name, active[0])
 	}
 	return Result{}
 }
