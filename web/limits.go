@@ -33,6 +33,8 @@ const (
 	maxProxied       = 64
 	maxProxiedHeader = 64 << 10
 	proxyDialTimeout = 3 * time.Second
+	// proxyTimeout limits a proxied request. A busy driver can take a minute for the page of a large stage.
+	proxyTimeout = 2 * time.Minute
 	// maxQuery is the maximum length of a filter value.
 	maxQuery = 128
 	// maxFormBytes is the maximum size of a posted form.

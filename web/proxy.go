@@ -139,6 +139,8 @@ func (h *Handler) IsolatedProxy() http.Handler {
 // leavesDirectory reports whether a path has the segment "..", even an escaped one.
 func leavesDirectory(u *url.URL) bool { return slices.Contains(strings.Split(u.Path, "/"), "..") }
 
+var errProxyTimeout = fmt.Errorf("it has not responded within %s; Spark may be busy, so reload the page", proxyTimeout)
+
 // serveProxy forwards a viewer's request to a driver. It adds the headers in policy to the response.
 func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http.Header) {
 	r, err := h.identify(r)
@@ -168,8 +170,10 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 			plainError(w, err)
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
+		ctx, cancel := context.WithTimeoutCause(r.Context(), proxyTimeout, errProxyTimeout)
 		defer cancel()
+		// Leave time for the error page. A write after the deadline would reach the browser as a TLS error.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(proxyTimeout + writeTimeout))
 		clear(w.Header()) // Spark's pages do not work under the web UI's policy
 
 		var transport http.RoundTripper = historyNotice{target.history} // its log links are relative
