@@ -375,6 +375,13 @@ func (s *fakeSource) Unready() string { return s.ready }
 func (s *fakeSource) Watch() (<-chan struct{}, func()) { return s.wake, func() {} }
 
 func handlerOf(s *fakeSource, change ...func(*Config)) *Handler {
+	h := rateLimitedHandlerOf(s, change...)
+	h.turns = nil
+	return h
+}
+
+// rateLimitedHandlerOf needs virtual time, because users pay for elapsed time, which grows on a busy machine.
+func rateLimitedHandlerOf(s *fakeSource, change ...func(*Config)) *Handler {
 	cfg := Config{
 		Source: s, Cache: NewSnapshotCache(s.Snapshot), Actions: &fakeActions{},
 		Logger: hclog.NewNullLogger(),

@@ -12,7 +12,7 @@ import (
 
 func TestTurns_CostlyPagesAreRefusedOnlyForTheirUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := handlerOf(newFake(), func(c *Config) { c.Gate = nameGate{} })
+		h := rateLimitedHandlerOf(newFake(), func(c *Config) { c.Gate = nameGate{} })
 		costly := h.admit(h.bounded(func(http.ResponseWriter, *http.Request) error {
 			time.Sleep(900 * time.Millisecond)
 			return nil
@@ -40,7 +40,7 @@ func TestTurns_CostlyPagesAreRefusedOnlyForTheirUser(t *testing.T) {
 func TestTurns_FailedAuthenticationIsPaced(t *testing.T) {
 	for method, path := range map[string]string{http.MethodGet: "/", http.MethodPost: "/login"} {
 		synctest.Test(t, func(t *testing.T) {
-			h := handlerOf(newFake(), func(c *Config) { c.Gate = tokenGate{} })
+			h := rateLimitedHandlerOf(newFake(), func(c *Config) { c.Gate = tokenGate{} })
 			_ = h.turns.Pace(t.Context(), limit.Stranger("192.0.2.1"), time.Minute) // the host of httptest
 			began := time.Now()
 			request(h, method, path)
