@@ -127,15 +127,18 @@ func (c connectCluster) Server(id model.JobID) connect.Server {
 	if !running || !known || exiting(app) {
 		return connect.Server{} // calls wait for its replacement
 	}
-	age := time.Duration(c.msSince(attempt.PlacedTick)) * time.Millisecond
 	if !readyForCalls(d, app) {
-		return connect.Server{Age: age}
+		return connect.Server{Age: time.Duration(c.msSince(attempt.PlacedTick)) * time.Millisecond}
+	}
+	readySince := app.SubmittedTick
+	if first, ok := v.Executor(app.ID.Ref(0)); ok {
+		readySince = first.PlacedTick
 	}
 	// The host is the worker's, so that a user cannot point a master at another machine.
 	host := model.SparkHost(worker.Offer.GRPCAddr)
 	return connect.Server{
 		Addr:    host + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort),
-		Age:     age,
+		Age:     time.Duration(c.msSince(readySince)) * time.Millisecond,
 		Attempt: d.Ref(),
 		Secret:  attempt.Secret,
 		OtherHosts: anyWorker(v, func(w *model.Worker) bool {

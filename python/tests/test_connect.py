@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 import hearth_spark
-from hearth_spark._connect import IMPORT_TIME, check_client, register_when_ready
+from hearth_spark._connect import IMPORT_TIME, check_client
 
 
 def test_a_server_that_cannot_start_raises_the_reason(cluster):
@@ -25,17 +25,6 @@ def test_a_full_pyspark_of_another_series_is_not_overwritten_with_the_client(mon
     monkeypatch.setitem(sys.modules, "pyspark", SimpleNamespace(__version__="4.10.0"))
     with pytest.raises(hearth_spark.HearthError, match=r"(?s)has PySpark 4\.10\.0.*'pyspark\[connect\]==4\.1\.\*'"):
         check_client("4.1")
-
-
-def test_a_slow_start_is_awaited_until_it_succeeds_or_fails(monkeypatch, capsys):
-    monkeypatch.setattr("time.sleep", Mock())
-    starting = hearth_spark.HearthError("your Spark Connect server is still starting Spark")
-    session = Mock(job="driver-1")
-    session.register.side_effect = [starting, starting, None, starting, hearth_spark.HearthError("has stopped")]
-    register_when_ready(session)
-    assert capsys.readouterr().err.count("hearth logs driver-1") == 1
-    with pytest.raises(hearth_spark.HearthError, match="has stopped"):
-        register_when_ready(session)
 
 
 def test_an_edit_of_an_imported_module_gets_a_warning(monkeypatch, tmp_path, recwarn):

@@ -65,7 +65,8 @@ type Server struct {
 	// Addr is the host:port of the running attempt. It is empty until the application has registered. A server
 	// with initial executors also needs one of them, because Spark would let a query wait for it silently.
 	Addr string
-	// Age is how long the server has been queued or, once placed, on its worker.
+	// Age is how long the server has been in its current stage: queued, placed, or registered with an Addr. A long
+	// wait for cores or libraries thus does not use up the time that Spark has to start.
 	Age time.Duration
 	// Attempt and Secret identify the running attempt.
 	Attempt model.ExecutorRef

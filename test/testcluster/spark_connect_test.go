@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -128,6 +129,13 @@ func serveConnect(t *testing.T, c *testcluster.Cluster, id model.JobID) *connect
 
 func serveOnWorker(t *testing.T, c *testcluster.Cluster, id model.JobID, port string, handle grpc.StreamHandler) *grpc.Server {
 	t.Helper()
+	server := grpc.NewServer(grpc.UnknownServiceHandler(handle))
+	go server.Serve(listenOnWorker(t, c, id, port))
+	return server
+}
+
+func listenOnWorker(t *testing.T, c *testcluster.Cluster, id model.JobID, port string) net.Listener {
+	t.Helper()
 	driver, _ := c.View().Job(id)
 	worker, _ := c.View().Worker(driver.Worker)
 	host := map[string]string{c.Addr("w1"): "w1", c.Addr("w2"): "w2"}[model.SparkHost(worker.Offer.GRPCAddr)]
@@ -135,9 +143,7 @@ func serveOnWorker(t *testing.T, c *testcluster.Cluster, id model.JobID, port st
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer(grpc.UnknownServiceHandler(handle))
-	go server.Serve(listener)
-	return server
+	return listener
 }
 
 func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
@@ -267,6 +273,36 @@ func TestSimSparkConnect_CallsShareStartTimeout(t *testing.T) {
 		hog.close()
 		awaitConnectServer(c) // and the time starts again
 		wantOneTimeout("Spark is still starting")
+	})
+}
+
+func TestSimSparkConnect_AwaitsSparkAfterALongWaitForAnExecutor(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c, withConnect, func(cfg *masterd.Config) { cfg.Spark.Connect.Servers.IdleTimeout = time.Hour })
+		cc := connectClient{t, c, insecure.NewCredentials()}
+		want := cc.call(leader, "")
+		id := awaitConnectServer(c)
+		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000"}
+		d := startSparkDriver(t, c, sparktest.App{Name: "server", Dynamic: true, Env: env}, leader)
+		defer d.close()
+		app := d.awaitApp(5 * time.Second)
+		want(codes.FailedPrecondition, "is not ready after 10s")
+		time.Sleep(10 * time.Second)
+
+		starting := listenOnWorker(t, c, id, "4000")
+		go func() {
+			for conn, err := starting.Accept(); err == nil; conn, err = starting.Accept() {
+				conn.Write([]byte("S")) // Relay.STILL_STARTING
+				conn.Close()
+			}
+		}()
+		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
+		time.Sleep(time.Second)
+		want = cc.call(leader, "")
+		time.Sleep(5 * time.Second)
+		starting.Close()
+		defer serveConnect(t, c, id).Stop()
+		want(codes.OK, "")
 	})
 }
 

@@ -127,23 +127,8 @@ def _open(server: Any) -> Session:
             return _current
         _current.close(release=False)
     _current = Session(server["job"], server["connection"])
-    register_when_ready(_current)
+    _current.register()
     return _current
-
-
-def register_when_ready(session: Session) -> None:
-    """Waits for Spark to listen. A master does that only for a young server, not for one that had to queue or build."""
-    reported = False
-    while True:
-        try:
-            return session.register()
-        except HearthError as error:
-            if "still starting" not in str(error):
-                raise
-        if not reported:
-            print(f"hearth: Spark is still starting; see `hearth logs {session.job}`", file=sys.stderr)
-            reported = True
-        time.sleep(1)
 
 
 def check_client(series: str) -> None:
