@@ -113,7 +113,7 @@ func (c connectCluster) Server(id model.JobID) connect.Server {
 		return connect.Server{}
 	}
 	if failedOrKilled(d) {
-		return connect.Server{Failure: cmp.Or(explain.NameWorkers(v, d.Reason), string(driverstate.Of(d)))}
+		return connect.Server{Failure: stopReason(v, d)}
 	}
 	if d.Killing || c.strandedReason(v, d) != "" {
 		return connect.Server{} // calls wait for its replacement
@@ -155,6 +155,11 @@ func (c connectCluster) Why(caller connect.Caller, id model.JobID) string {
 
 func (c connectCluster) Report(id model.JobID, activity connect.Activity) {
 	c.activity.report(id, activity)
+}
+
+// stopReason tells the user why a server has stopped.
+func stopReason(v *fsm.View, d *model.Job) string {
+	return cmp.Or(explain.NameWorkers(v, d.Reason), string(driverstate.Of(d)))
 }
 
 // connectApp returns the application that a Spark Connect server has registered, or nil.

@@ -1,7 +1,6 @@
 package userserver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/spark/connect"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -77,7 +74,7 @@ func (m *Manager) startHistoryServer(ctx context.Context, v *fsm.View, who api.R
 		if d, ok := v.Job(id.(model.JobID)); ok && failedOrKilled(d) {
 			return fmt.Errorf(
 				"%w: the History Server of %s has stopped: %s (see `hearth logs %s`; reload to start another)",
-				model.ErrEnded, app, cmp.Or(explain.NameWorkers(v, d.Reason), string(driverstate.Of(d))), d.ID)
+				model.ErrEnded, app, stopReason(v, d), d.ID)
 		}
 	}
 	conn, err := m.deps.Conn(m.deps.Addr)
