@@ -53,13 +53,18 @@ func (x team) evictApps() {
 	}
 }
 
+// startSparkMaster starts one master that accepts Spark jobs, and returns its client.
+func startSparkMaster(t *testing.T, c *testcluster.Cluster) *simCLI {
+	c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+		cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+	}
+	c.StartMasters(1)
+	return newSimCLI(t, c, c.Settled(20*time.Second))
+}
+
 func TestSimRerun_PrintsTheSizeOfExecutors(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
-			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
-		}
-		c.StartMasters(1)
-		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		s := startSparkMaster(t, c)
 		c.StartWorkers(1)
 		c.AwaitWorkers(1, 10*time.Second)
 		const size = `hearth: executors get \d+ cores?`
@@ -138,11 +143,7 @@ func TestSimRerun_OnSecuredCluster(t *testing.T) {
 
 func TestSimRerun_WarnsIfTheScheduleHasChanged(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
-			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
-		}
-		c.StartMasters(1)
-		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		s := startSparkMaster(t, c)
 		c.StartWorkers(1)
 		c.AwaitWorkers(1, 10*time.Second)
 		script := filepath.Join(t.TempDir(), "etl.py")

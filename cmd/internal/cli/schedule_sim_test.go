@@ -12,8 +12,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 )
@@ -259,11 +257,7 @@ func TestSimSchedule_NamesCannotInjectShellCommands(t *testing.T) {
 
 func TestSimSparkSubmit_ReplacesSchedulesAndNotifies(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
-			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
-		}
-		c.StartMasters(1)
-		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		s := startSparkMaster(t, c)
 		script := filepath.Join(t.TempDir(), "job.py")
 		if err := os.WriteFile(script, []byte("print(1)"), 0o600); err != nil {
 			t.Fatal(err)
