@@ -63,7 +63,7 @@ func (a *agent) beginHandover(h *handover, force bool, now time.Time) error {
 		return fmt.Errorf("%w: the worker is stopping", model.ErrConflict)
 	case a.handover != nil:
 		return fmt.Errorf("%w: a planned restart is already in progress", model.ErrConflict)
-	case a.up == nil && !force:
+	case a.up == nil && a.table.Live() > 0 && !force:
 		return fmt.Errorf("%w: executors may be replaced during an unannounced restart; use --force to restart anyway",
 			model.ErrNoLeader)
 	}

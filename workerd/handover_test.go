@@ -136,6 +136,25 @@ func TestRestart_NeedsForceWithoutLeader(t *testing.T) {
 	}
 }
 
+// The installer reloads the first host's worker before the masters have a quorum.
+func TestRestart_IdleWorkerNeedsNoLeader(t *testing.T) {
+	testtier.Real(t)
+	leader := newFakeLeader(t)
+	leader.set(func() { leader.leads = false })
+	r := newRig(t, leader.addr)
+	eventually(t, "the worker has started", func() bool {
+		_, err := r.control().Status(t.Context())
+		return err == nil
+	})
+	if _, err := r.control().Restart(t.Context(), admin.Handover{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.wait(); !errors.Is(err, ErrRestart) {
+		t.Fatalf("worker exited with %v, want ErrRestart", err)
+	}
+	r.start() // the supervisor waits for it
+}
+
 // If the worker does not return, the supervisor kills the executors.
 func TestRestart_WindowExpires(t *testing.T) {
 	testtier.Real(t)

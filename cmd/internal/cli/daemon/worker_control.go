@@ -200,8 +200,9 @@ executors are killed and replaced. Executors with the singleton disconnect
 policy are killed after half the window.
 
 The restart is rejected if the new binary does not start, the configuration is
-invalid, or there is no leader. --force skips the leader check, but a newly
-elected leader may then declare the worker dead and replace its executors.`,
+invalid, or the worker has executors and no leader. --force skips the leader
+check, but a newly elected leader may then declare the worker dead and replace
+its executors.`,
 		Example: "  install -m 755 hearth-1.1 /usr/bin/hearth && hearth worker restart --data-dir /var/lib/hearth",
 		Args:    cobra.NoArgs,
 	}
