@@ -4,7 +4,6 @@ package workerd
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/host"
 )
 
@@ -108,7 +108,7 @@ type Deps struct {
 	Environ []string
 	// CheckSuccessor, if set, verifies before a planned restart that the new worker process can
 	// start.
-	CheckSuccessor func(ctx context.Context) error
+	CheckSuccessor admin.RestartCheck
 	// Dial connects to masters. It defaults to Network.
 	Dial rpc.DialFunc
 	// Network, if set, replaces the operating system's network in simulations.

@@ -226,7 +226,7 @@ func TestRestart_FailedCheckChangesNothing(t *testing.T) {
 	testtier.Real(t)
 	leader := newFakeLeader(t)
 	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
-	r.check = func(context.Context) error { return errors.New("the binary does not run") }
+	r.check = func(context.Context, admin.Status) error { return errors.New("the binary does not run") }
 	r.start()
 	t.Cleanup(r.stop)
 	s := leader.welcomed(3)

@@ -38,9 +38,9 @@ import (
 type rig struct {
 	t      testing.TB
 	logger hclog.Logger
-	dial   rpc.DialFunc                // nil = TCP
-	check  func(context.Context) error // may be nil
-	keys   [][]byte                    // gossip keys; nil = no encryption
+	dial   rpc.DialFunc       // nil = TCP
+	check  admin.RestartCheck // may be nil
+	keys   [][]byte           // gossip keys; nil = no encryption
 	cfg    Config
 	worker *Worker
 	cancel context.CancelFunc

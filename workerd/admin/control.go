@@ -122,14 +122,14 @@ type ControlServer struct {
 	log      hclog.Logger
 	listener net.Listener // nil: there is no socket
 	worker   Worker
-	check    func(context.Context) error // may be nil
+	check    RestartCheck // may be nil
 }
 
-// NewControlServer returns a server for l, which may be nil. check, if set, runs before a restart
-// and cancels it by returning an error.
-func NewControlServer(
-	log hclog.Logger, l net.Listener, worker Worker, check func(context.Context) error,
-) *ControlServer {
+// RestartCheck runs before a restart, with the worker's current status. It cancels the restart by returning an error.
+type RestartCheck func(context.Context, Status) error
+
+// NewControlServer returns a server for l. Both l and check may be nil.
+func NewControlServer(log hclog.Logger, l net.Listener, worker Worker, check RestartCheck) *ControlServer {
 	return &ControlServer{log: log, listener: l, worker: worker, check: check}
 }
 
@@ -241,7 +241,7 @@ func (c *ControlServer) handle(ctx context.Context, req controlRequest) (*Status
 	case opStop:
 		return &s, c.worker.Stop(ctx)
 	case opRestart, opKeep:
-		return &s, c.handOver(ctx, req)
+		return &s, c.handOver(ctx, req, s)
 	case opRejoin:
 		return &s, c.worker.Rejoin(ctx, req.Cluster)
 	case opDecommission:
@@ -252,7 +252,7 @@ func (c *ControlServer) handle(ctx context.Context, req controlRequest) (*Status
 }
 
 // handOver validates a restart or keep request and blocks until the handover completes or fails.
-func (c *ControlServer) handOver(ctx context.Context, req controlRequest) error {
+func (c *ControlServer) handOver(ctx context.Context, req controlRequest, s Status) error {
 	if req.WindowMs < 0 || req.WindowMs > MaxRestartWindow.Milliseconds() {
 		return fmt.Errorf("%w: restart window of %d ms: must be at most %d",
 			model.ErrInvalid, req.WindowMs, MaxRestartWindow.Milliseconds())
@@ -264,10 +264,10 @@ func (c *ControlServer) handOver(ctx context.Context, req controlRequest) error 
 	}
 	if restart && c.check != nil {
 		checking, cancel := context.WithTimeout(ctx, checkTimeout)
-		err := c.check(checking)
+		err := c.check(checking, s)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("%w: restart canceled because the new worker would fail to start: %w",
+			return fmt.Errorf("%w: restart canceled because the new worker could not take over: %w",
 				model.ErrRejected, err)
 		}
 	}

@@ -142,6 +142,28 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 	}
 }
 
+// The next worker process would neither archive nor delete what executors write to the old directory.
+func TestWorkerRestart_MovesWorkDirOnlyWhenIdle(t *testing.T) {
+	testtier.Long(t)
+	c := e2e.NewCluster(t, e2e.Size{Workers: 1})
+	file := filepath.Join(c.Dir, "worker.hcl")
+	setWorkDir := func(name string) {
+		if err := os.WriteFile(file, fmt.Appendf(nil, "worker { work_dir = %q }\n", filepath.Join(c.Dir, name)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setWorkDir("first")
+	w := c.RestartWith(t, c.Workers[0], "--config", file)
+	setWorkDir("second")
+	c.Control(t, w, "restart").WantCode(t, 0)
+
+	c.AwaitRunning(t, c.Run(t, "submit", "--service", "--", "sleep", "600").WantCode(t, 0).App(t), 1)
+	setWorkDir("third")
+	c.Control(t, w, "restart").WantStderr(t, "second: drain the worker first")
+	setWorkDir("second")
+	c.Control(t, w, "restart").WantCode(t, 0)
+}
+
 func TestWorkerRestart_NeedsLeaderUnlessForced(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1})

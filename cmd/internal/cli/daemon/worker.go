@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd"
+	"github.com/hearthd/hearth/workerd/admin"
 )
 
 // workerGCPercent is the GC target of workers and supervisors. Their heaps are so small that the
@@ -92,11 +93,15 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 		return err
 	}
 	d := workerDaemon{log: log, conf: conf, tls: source, keys: keys, env: s.Env}
-	d.check = func(ctx context.Context) error {
+	d.check = func(ctx context.Context, now admin.Status) error {
 		return next.check(ctx, func() error {
 			c, err := load()
 			if err != nil {
 				return err
+			}
+			if c.Worker.WorkDir != conf.Worker.WorkDir && len(now.Executors) > 0 {
+				return fmt.Errorf("worker.work_dir has changed, but executors still write to %s: "+
+					"drain the worker first", conf.Worker.WorkDir)
 			}
 			if _, err := daemonTLS(log, c.TLS, tlsconf.RoleWorker, c.Network.AdvertiseHost()); err != nil {
 				return err
@@ -128,7 +133,7 @@ type workerDaemon struct {
 	tls   *tlsconf.Source
 	keys  [][]byte // gossip encryption keys
 	env   []string
-	check func(context.Context) error
+	check admin.RestartCheck
 }
 
 // serve runs a worker until ctx is done or, with stopWhenReady, until it is ready.
