@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -38,7 +39,19 @@ func WebURL(conf config.ClientConfig, cluster api.ClusterView) string {
 	case !conf.TLS.Enabled():
 		return "http://" + cluster.Masters[i].HTTPAddr
 	}
-	return cmp.Or(profileOf(conf).Web, "https://"+cluster.Masters[i].HTTPAddr)
+	if stored := profileOf(conf).Web; stored != "" && !namesDeadMaster(stored, cluster.Masters) {
+		return stored
+	}
+	return "https://" + cluster.Masters[i].HTTPAddr
+}
+
+// namesDeadMaster reports whether a URL has the address or the name of a master that is down.
+func namesDeadMaster(webURL string, masters []api.MasterView) bool {
+	u, err := url.Parse(webURL)
+	return err == nil && slices.ContainsFunc(masters, func(m api.MasterView) bool {
+		named := u.Host == m.HTTPAddr || u.Hostname() == m.Name
+		return named && !m.Alive
+	})
 }
 
 // sparkConnectAddrs returns the Spark Connect address of the login, if any, and then that port on each master.
