@@ -56,6 +56,10 @@ func TestPython_Benchmark(t *testing.T) {
 func measurePython(t *testing.T, s e2e.SparkInstall, reverse bool) map[string]float64 {
 	c, dir, wheels := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s), t.TempDir(), e2e.PythonWheels(t)
 	c.RestartWith(t, c.Workers[0], e2e.Key("worker.uv", e2e.UV(t)), e2e.Key("worker.python_index", wheels))
+	// The peers bring their own libraries, so their worker must not spend time on installing PySpark's.
+	plain := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+	plain.RestartWith(t, plain.Workers[0], e2e.Key("worker.pyspark_packages", "false"))
+	clusters := map[string]*e2e.Cluster{firstRun: c, laterRun: c, packedRun: plain, preinstalledRun: plain}
 	for name, text := range map[string]string{"job.py": pandasJob, "requirements.txt": "pandas\npyarrow\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -73,7 +77,7 @@ func measurePython(t *testing.T, s e2e.SparkInstall, reverse bool) map[string]fl
 	}
 	sample := map[string]float64{}
 	for _, name := range order {
-		began := time.Now()
+		c, began := clusters[name], time.Now()
 		argv := slices.Concat([]string{"env", "-C", dir}, c.Env(c.MasterList), []string{"sh", "-ec", scripts[name] + " job.py", e2e.Binary, wheels})
 		e2e.StartLogged(t, "submit", nil, argv...).Succeed(t)
 		sample[name] = float64(time.Since(began).Milliseconds())
