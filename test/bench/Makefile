@@ -89,6 +89,9 @@ parallelism: build install-spark ## jobs with no number of partitions, against S
 python: build rig-tools install-spark ## --requirements, against a packed and a preinstalled environment
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestPython_Benchmark$$'
 
+dev: build venv-tools install-spark ## hearth dev and a notebook's first result, against a local SparkSession
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) $(SPARK_TEST) -run '^TestDev_Benchmark$$'
+
 project: build venv-tools install-spark ## a Python project after an edit, against the unchanged project
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestProject_Benchmark$$'
 

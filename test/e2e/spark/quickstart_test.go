@@ -64,7 +64,7 @@ func TestSparkDeployment_QuickstartNotebook(t *testing.T) {
 	testtier.Long(t)
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		python, r := "venv/bin/python", newGuideRig(t, s)
-		r.client.shell(t, rigOperator, wheelScript(t, r.shared, "connect"))
+		r.client.shell(t, rigOperator, e2e.WheelScript(t, r.shared, "connect"))
 		r.operate(t, "cluster", "renew", "prod", "--python-index", e2e.PythonWheels(t))
 		for _, h := range r.hosts {
 			h.shell(t, "root", "! python3 -c 'import pyarrow' 2>/dev/null && ln -s "+e2e.UV(t)+" /usr/bin/uv")

@@ -40,7 +40,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			t.Fatalf("want the client's version, the guide's cell and a worker's name in:\n%s", out)
 		}
 		r.client.write(t, "/etc/first.ipynb", notebookOf(printed[2]))
-		out = asAnn("bash", "-euc", wheelScript(t, r.shared, "jupyter")+
+		out = asAnn("bash", "-euc", e2e.WheelScript(t, r.shared, "jupyter")+
 			"cp /etc/first.ipynb .; venv/bin/python "+e2e.PythonEnv(t, "jupyter")+"/bin/jupyter-execute --inplace first.ipynb; cat first.ipynb")
 		if !strings.Contains(out, "|  4|") {
 			t.Errorf("the cell has printed no table:\n%s", out)

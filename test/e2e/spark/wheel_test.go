@@ -16,17 +16,6 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// wheelScript builds the wheel in dir. It returns a script that installs the wheel in a new virtual environment, ~/venv.
-// The rig reaches no package index, so that environment takes its other packages from the e2e.PythonEnv named base.
-func wheelScript(t *testing.T, dir, base string) string {
-	t.Helper()
-	return fmt.Sprintf(`/usr/bin/python3 -m venv --without-pip ~/venv
-echo %s/lib/*/site-packages >$(echo ~/venv/lib/*/site-packages)/base.pth
-~/venv/bin/python -m pip install --quiet --no-index --no-deps %s
-ln -s %s ~/venv/bin
-`, e2e.PythonEnv(t, base), e2e.RunInstaller(t, "deploy/package/wheel.sh", e2e.Binary, dir), e2e.UV(t))
-}
-
 // installProject lets the programs of ~/venv import the project in the current directory.
 const installProject = "~/venv/bin/uv pip install --quiet --python ~/venv --editable .\n"
 
@@ -65,7 +54,7 @@ func (r *rig) runPythonGuide(t *testing.T, more string) string {
 func TestSparkConnect_WheelOnDev(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newRigHosts(t, rigOptions{installs: []e2e.SparkInstall{s}})
-		r.inProject(t, wheelScript(t, r.shared, "connect")+e2e.ProjectScript(t, "uv")+installProject+
+		r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+e2e.ProjectScript(t, "uv")+installProject+
 			"cd ~/venv/lib/*/site-packages; ln -s "+rigSparkHome(s)+" pyspark; echo pyspark/python/lib/py4j*.zip >py4j.pth").Succeed(t)
 		r.client.shell(t, "root", "umount /usr/bin/hearth; rm /usr/bin/hearth; install -D -m 644 ~ann/shop/uv.toml /etc/uv/uv.toml")
 		dev := r.inProject(t, "exec ~/venv/bin/hearth dev")
@@ -83,7 +72,7 @@ print("notebook:", spark.range(0, 1, 1, 1).select(udf(shop.greet)(col("id"))).co
 func TestSparkConnect_TwoNotebooksOfAProject(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newSecretsRig(t, s).withUV(t)
-		r.inProject(t, wheelScript(t, r.shared, "jupyter")+e2e.ProjectScript(t, "poetry")+installProject).Succeed(t)
+		r.inProject(t, e2e.WheelScript(t, r.shared, "jupyter")+e2e.ProjectScript(t, "poetry")+installProject).Succeed(t)
 		r.client.write(t, "/etc/notebooks.py", e2e.ReadText(t, "testdata/two_notebooks.py"))
 		notebooks := r.inProject(t, "~/venv/bin/python /etc/notebooks.py")
 		for _, step := range []string{"hello 1st", "hi 1st", "kill the master"} {
@@ -115,7 +104,7 @@ runpy.run_module(sys.argv[0], run_name="__main__")`)
 		r.client.write(t, "/etc/cell.py", `import hearth_spark
 from pyspark.sql.functions import udf
 hearth_spark.connect().range(0, 1, 1, 1).select(udf(lambda: "it works")()).show()`)
-		out := r.inProject(t, wheelScript(t, r.shared, "connect")+"~/venv/bin/python /etc/cell.py").Succeed(t)
+		out := r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+"~/venv/bin/python /etc/cell.py").Succeed(t)
 		wantMatches(t, out, "another Python version", "it works")
 	})
 }
@@ -137,7 +126,7 @@ func TestSparkTools_AirflowOperator(t *testing.T) {
 		g := newGuide(t, "airflow", "airflow", s)
 		g.withUV(t)
 		g.storeLogin(t)
-		g.run(t, wheelScript(t, g.shared, "airflow")+"mkdir -p airflow/dags; cd "+g.shared+"; mkdir shop; cd shop\n"+e2e.ProjectScript(t, "uv")).Succeed(t)
+		g.run(t, e2e.WheelScript(t, g.shared, "airflow")+"mkdir -p airflow/dags; cd "+g.shared+"; mkdir shop; cd shop\n"+e2e.ProjectScript(t, "uv")).Succeed(t)
 		g.client.write(t, g.shared+"/shop/jobs/etl.py", fmt.Sprintf(gatedJob, g.shared+"/gate"))
 		g.client.write(t, "/home/airflow/airflow/dags/shop.py", g.block(t, "Use the operator", "python"))
 		g.profile = `airflow() { ~/venv/bin/python -m airflow "$@"; }
