@@ -73,8 +73,8 @@ func ProjectScript(t testing.TB, tool string) string {
 	return offline + create + projectSources
 }
 
-// WheelScript builds the wheel in dir. It returns a script that installs the wheel in a new virtual environment, ~/venv.
-// A test's hosts reach no package index, so it takes its other packages from the PythonEnv named base.
+// WheelScript builds the wheel in dir. It returns a script that installs the wheel in a new virtual environment,
+// ~/venv. A test's hosts reach no package index, so the other packages come from the PythonEnv named base.
 func WheelScript(t *testing.T, dir, base string) string {
 	t.Helper()
 	return fmt.Sprintf(`/usr/bin/python3 -m venv --without-pip ~/venv
