@@ -202,7 +202,7 @@ policy are killed after half the window.
 The restart is rejected if the new binary does not start, the configuration is
 invalid, or the worker has executors and no leader. --force skips the leader
 check, but a newly elected leader may then declare the worker dead and replace
-its executors.`,
+its executors. To change worker.work_dir, drain the worker first.`,
 		Example: "  install -m 755 hearth-1.1 /usr/bin/hearth && hearth worker restart --data-dir /var/lib/hearth",
 		Args:    cobra.NoArgs,
 	}
