@@ -27,7 +27,12 @@ func TestDev_Benchmark(t *testing.T) {
 	regular := newUser()
 	e2e.StartLogged(t, "pip", regular.Env, "bash", "-euc", e2e.WheelScript(t, regular.Home, "connect")).Succeed(t)
 	runCell := func(began time.Time, env []string, cell string) float64 {
-		notebook := e2e.StartLogged(t, "notebook", env, regular.Home+"/venv/bin/python", "-c", cell)
+		// With python -c, pyspark-client assumes that it runs its own doctests, and looks for a Spark installation.
+		file := filepath.Join(t.TempDir(), "cell.py")
+		if err := os.WriteFile(file, []byte(cell), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		notebook := e2e.StartLogged(t, "notebook", env, regular.Home+"/venv/bin/python", file)
 		notebook.AwaitLog(t, "(?m)first result$")
 		defer notebook.Succeed(t)
 		return float64(time.Since(began).Milliseconds())
