@@ -92,19 +92,24 @@ func encodeTags(t Tags) (map[string]string, error) {
 	}
 	tags := map[string]string{keyRole: string(t.Role)}
 	put := func(key, value string) {
-		if value != "" && value != "0" {
+		if value != "" {
 			tags[key] = value
 		}
 	}
+	putNumber := func(key string, value uint64, base int) {
+		if value != 0 {
+			tags[key] = strconv.FormatUint(value, base)
+		}
+	}
 	put(keyCluster, t.Cluster.ID)
-	put(keyEpoch, strconv.FormatUint(t.Cluster.Epoch, 10))
-	put(keyEpochID, strconv.FormatUint(t.Cluster.EpochID, 16))
+	putNumber(keyEpoch, t.Cluster.Epoch, 10)
+	putNumber(keyEpochID, t.Cluster.EpochID, 16)
 	put(keyGRPC, t.GRPCAddr)
 	put(keyRaft, t.RaftAddr)
 	put(keyHTTP, t.HTTPAddr)
 	put(keySpark, t.SparkAddr)
-	put(keyIncarnation, strconv.FormatUint(t.Incarnation, 10))
-	put(keyExpect, strconv.Itoa(t.BootstrapExpect))
+	putNumber(keyIncarnation, t.Incarnation, 10)
+	putNumber(keyExpect, uint64(t.BootstrapExpect), 10)
 	if t.Bootstrapped {
 		put(keyBootstrapped, "1")
 	}
@@ -113,9 +118,7 @@ func encodeTags(t Tags) (map[string]string, error) {
 	}
 	put(keyVersion, t.Version)
 	put(keySecretsKey, t.SecretsKeyID)
-	if t.Name != "" { // put would drop the name "0"
-		tags[keyName] = t.Name
-	}
+	put(keyName, t.Name)
 	size := tagMapOverhead
 	for key, value := range tags {
 		size += len(key) + len(value) + tagPairOverhead

@@ -147,6 +147,9 @@ func FuzzTags(f *testing.F) {
 	f.Add("m", "r", "master", "g", "h:1", "a", "[::1]:2")
 	f.Add("m", "r", "worker", "n", "00", "x", "FF")
 	f.Add("m\x00", "r", "", "h", "::::", "b", "-1")
+	for _, key := range []string{keyCluster, keyVersion, keyName, keySecretsKey} {
+		f.Add("m", "r", "master", key, "0", "n", "0") // a zero may be omitted only if it is a number
+	}
 	f.Fuzz(func(t *testing.T, id, k1, v1, k2, v2, k3, v3 string) {
 		tags, err := decodeTags(id, map[string]string{k1: v1, k2: v2, k3: v3})
 		if err != nil {
