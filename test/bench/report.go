@@ -63,6 +63,13 @@ func (r *Report) AtMost(name string, v, target float64) {
 	r.Claims = append(r.Claims, Claim{Name: name, Interval: Interval{v, v, v}, Target: target, AtMost: true, Met: v <= target})
 }
 
+// RatioAtMost adds a claim that is met if the median of A/B does not exceed target. The report also shows
+// the median's confidence interval.
+func (r *Report) RatioAtMost(name string, p Pairs, target float64) {
+	v := p.Ratio()
+	r.Claims = append(r.Claims, Claim{Name: name, Interval: v, Target: target, AtMost: true, Met: v.Median <= target})
+}
+
 // PeerMissing adds a claim that fails because its peer is not installed.
 func (r *Report) PeerMissing(name string, target float64, peer string) {
 	r.Claims = append(r.Claims, Claim{Name: name, Target: target, Missing: "peer missing: " + peer})

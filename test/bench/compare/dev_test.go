@@ -65,8 +65,8 @@ func TestDev_Benchmark(t *testing.T) {
 	r.Figure("first start", "ms", first)
 	r.Figure("later start", "ms", later)
 	r.Figure("local SparkSession", "ms", local)
-	r.AtMost("first start / local", bench.Pairs{A: first, B: local}.Ratio().Median, 1.5)
-	r.AtMost("later start / local", bench.Pairs{A: later, B: local}.Ratio().Median, 1.5)
+	r.RatioAtMost("first start / local", bench.Pairs{A: first, B: local}, 1.5)
+	r.RatioAtMost("later start / local", bench.Pairs{A: later, B: local}, 1.5)
 	r.Note("Spark %s; %s.", s.Version, e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)

@@ -58,7 +58,7 @@ func TestGreedy_Benchmark(t *testing.T) {
 			}
 			r.Figure(manager+", "+n.name, "ms", pairs.A)
 			if manager == "hearth" && i > 0 {
-				r.AtMost(n.name+" / "+neighbors[0].name, pairs.Ratio().Median, greedySlowdown)
+				r.RatioAtMost(n.name+" / "+neighbors[0].name, pairs, greedySlowdown)
 			}
 		}
 	}

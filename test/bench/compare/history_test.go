@@ -57,7 +57,7 @@ func TestHistory_Benchmark(t *testing.T) {
 	}
 	r.Figure("to the Spark UI, hearth", "s", pairs.A)
 	r.Figure("to the Spark UI, start-history-server.sh", "s", pairs.B)
-	r.AtMost("to the Spark UI, hearth / start-history-server.sh", pairs.Ratio().Median, 1)
+	r.RatioAtMost("to the Spark UI, hearth / start-history-server.sh", pairs, 1)
 	r.Note("Spark %s; three masters and one worker; class sharing: %t; %s.", s.Version, sharing, e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
@@ -117,7 +117,7 @@ func measureArchiving(t *testing.T, r *bench.Report, on, off *e2e.Cluster) {
 	compare("executors' CPU time", func(c jobCPU) float64 { return c.executors })
 	compare("daemons' CPU time", func(c jobCPU) float64 { return c.daemons })
 	total := compare("SQL job's CPU time", jobCPU.total)
-	r.AtMost("SQL job's CPU time, hearth / archiving off", total.Ratio().Median, 1.03)
+	r.RatioAtMost("SQL job's CPU time, hearth / archiving off", total, 1.03)
 }
 
 func startReport(t *testing.T, c *e2e.Cluster, flags ...string) *e2e.LoggedProcess {

@@ -77,7 +77,7 @@ func measureBorrowing(t *testing.T, r *bench.Report, c *e2e.Cluster, drivers [2]
 	compare := func(metric, unit string, pairs bench.Pairs) {
 		r.Figure(metric+", borrowing", unit, pairs.A)
 		r.Figure(metric+", fixed", unit, pairs.B)
-		r.AtMost(metric+", borrowing / fixed", pairs.Ratio().Median, 1.05)
+		r.RatioAtMost(metric+", borrowing / fixed", pairs, 1.05)
 	}
 	compare("executor's CPU time with "+heap, "ms", cpu)
 	compare("executor's peak memory with "+heap, "MiB", peak)

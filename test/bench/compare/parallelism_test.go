@@ -77,7 +77,7 @@ func TestParallelism_Benchmark(t *testing.T) {
 func compareMedians(r *bench.Report, metric, unit string, samples [2][]float64, target float64) {
 	r.Figure(metric+", hearth", unit, samples[0])
 	r.Figure(metric+", standalone", unit, samples[1])
-	r.AtMost(metric+", hearth / standalone", bench.Pairs{A: samples[0], B: samples[1]}.Ratio().Median, target)
+	r.RatioAtMost(metric+", hearth / standalone", bench.Pairs{A: samples[0], B: samples[1]}, target)
 }
 
 // smallFiles returns a directory with 64 files of 25 lines.

@@ -46,7 +46,7 @@ func TestProject_Benchmark(t *testing.T) {
 	u.Stop(t, dev, syscall.SIGINT)
 	r.Figure("after an edit", "ms", pairs.A)
 	r.Figure("unchanged", "ms", pairs.B)
-	r.AtMost("after an edit / unchanged", pairs.Ratio().Median, 1.15)
+	r.RatioAtMost("after an edit / unchanged", pairs, 1.15)
 	r.Note("Spark %s; %s.", s.Version, e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)

@@ -43,7 +43,7 @@ func TestPython_Benchmark(t *testing.T) {
 		pairs := bench.Pairs{A: samples[[2]string{"hearth", ours}], B: samples[[2]string{"hearth", theirs}]}
 		r.Figure(ours, "ms", pairs.A)
 		r.Figure(theirs, "ms", pairs.B)
-		r.AtMost(ours+" / "+theirs, pairs.Ratio().Median, target)
+		r.RatioAtMost(ours+" / "+theirs, pairs, target)
 	}
 	compare(firstRun, packedRun, 0.5)
 	compare(laterRun, preinstalledRun, 1.05)

@@ -85,7 +85,7 @@ func compareWithTuned(t *testing.T, r *bench.Report, s e2e.SparkInstall, job []s
 		r.Figure("submission to exit, "+route.name, "s", route.wall)
 		r.Figure("CPU time of driver and executors, "+route.name, "s", route.cpu)
 		if route != tuned {
-			r.AtMost(route.name+" / "+tuned.name, bench.Pairs{A: route.wall, B: tuned.wall}.Ratio().Median, 0.75)
+			r.RatioAtMost(route.name+" / "+tuned.name, bench.Pairs{A: route.wall, B: tuned.wall}, 0.75)
 		}
 	}
 	r.Note("Spark %s; Standalone has %s.", s.Version, strings.Join(tuning, " "))
@@ -161,7 +161,7 @@ func compareWithComet(t *testing.T, r *bench.Report, job []string) {
 	}
 	r.Figure("executors' CPU time, comet", "s", cpu.A)
 	r.Figure("executors' CPU time, spark", "s", cpu.B)
-	r.AtMost("executors' CPU time, comet / spark", cpu.Ratio().Median, 0.5)
+	r.RatioAtMost("executors' CPU time, comet / spark", cpu, 0.5)
 	r.Note("Comet runs on Spark %s, without class sharing.", e2e.CometSpark)
 }
 
