@@ -133,5 +133,6 @@ stress: build netns-tools ## check statistical claims and run tests at full scal
 	$(STRESS) ./test/flood
 	$(STRESS) ./gossip ./workerd/supervisor ./raftnode/store \
 		-run 'TestPool_|TestGossip_RejoinOnNewPort|TestPdeathsig_SurvivesThreadChurn|TestOpen_ByteFlips'
+	$(STRESS) -run '^TestSchedules_YearOfFaults' ./masterd/recurring
 	$(E2E_TEST) -v -run 'TestBootstrap_|TestFailover_(LeaderKilled|FrozenLeader|PartitionedLeader|Checker|None)'
 	$(E2E_TEST) -v $(call timeout,3h) -run '^(TestChurn_NoFileOrGoroutineLeaks|TestTLS_RenewalWithoutDowntime)$$'
