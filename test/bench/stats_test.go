@@ -74,3 +74,14 @@ func TestReport_ClaimUsesLowerBound(t *testing.T) {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 }
+
+func TestReport_RatioAtMostUsesMedianAndKeepsInterval(t *testing.T) {
+	r, pairs := NewReport("x"), Pairs{A: []float64{2, 4, 6}, B: []float64{2, 2, 2}}
+	r.RatioAtMost("met", pairs, 2)
+	r.RatioAtMost("missed", pairs, 1.9)
+	for _, claim := range r.Claims {
+		if claim.Met != (claim.Name == "met") || claim.Interval != (Interval{Median: 2, Low: 1, High: 3}) {
+			t.Errorf("got %+v, want a median of 2 between 1 and 3 that has %s its target", claim, claim.Name)
+		}
+	}
+}
