@@ -48,7 +48,8 @@ step() {
 	shuffle) env+=(HEARTH_SIM_SEEDS=1 RAPID_CHECKS=500) flags+=("-run=$run") ;;
 	race) env+=(HEARTH_SIM_SEEDS=1) flags+=("-run=$run") ;;
 	chaos*) env+=(HEARTH_SIM_SEEDS=10) flags+=(-run=TestSimChaos_RandomFaults) ;;
-	fuzz) flags=(-vet=off -run=NONE "-fuzz=^$3\$" "-fuzztime=$FUZZTIME") ;;
+	# By default, Go minimizes each input that finds new coverage for up to a minute, which can use all of FUZZTIME.
+	fuzz) flags=(-vet=off -run=NONE "-fuzz=^$3\$" "-fuzztime=$FUZZTIME" -fuzzminimizetime=100x) ;;
 	esac
 	# shellcheck disable=SC2206 # several flags
 	[[ $1 != *race ]] || env+=(CGO_ENABLED=1 "GORACE=$GORACE") flags+=($RACE_FLAGS)
