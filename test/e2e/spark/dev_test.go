@@ -31,7 +31,7 @@ print("length", sc.parallelize([0], 1).map(lambda _: len(os.environ["DB_PASSWORD
 			}
 		}
 		notebook := e2e.StartLogged(t, "notebook", []string{"HOME=" + u.Home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="}, "bash", "-euc",
-			e2e.WheelScript(t, u.Home, "connect")+"~/venv/bin/python ~/cell.py")
+			e2e.WheelScript(t, u.Home, "connect")+matchClient(s.Version, s.Home)+"~/venv/bin/python ~/cell.py")
 		if out := notebook.Succeed(t); !strings.Contains(out, "|  4|") {
 			t.Errorf("the cell has printed %q, want five rows", out)
 		}

@@ -19,6 +19,17 @@ import (
 // installProject lets the programs of ~/venv import the project in the current directory.
 const installProject = "~/venv/bin/uv pip install --quiet --python ~/venv --editable .\n"
 
+// linkPySpark returns a script that puts the full PySpark at sparkHome into ~/venv.
+func linkPySpark(sparkHome string) string {
+	return "(cd ~/venv/lib/*/site-packages; ln -s " + sparkHome + " pyspark; echo pyspark/python/lib/py4j*.zip >py4j.pth)\n"
+}
+
+// matchClient is linkPySpark, unless the pinned pyspark-client in ~/venv is already the server's release.
+// hearth_spark.connect refuses a client of another series.
+func matchClient(version, sparkHome string) string {
+	return `[ "$(~/venv/bin/python -c 'import pyspark; print(pyspark.__version__)')" = ` + version + " ] || " + linkPySpark(sparkHome)
+}
+
 // withUV lets the workers build Python environments, and gives each job one executor.
 func (r *rig) withUV(t *testing.T) *rig {
 	t.Helper()
@@ -54,8 +65,7 @@ func (r *rig) runPythonGuide(t *testing.T, more string) string {
 func TestSparkConnect_WheelOnDev(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newRigHosts(t, rigOptions{installs: []e2e.SparkInstall{s}})
-		r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+e2e.ProjectScript(t, "uv")+installProject+
-			"cd ~/venv/lib/*/site-packages; ln -s "+rigSparkHome(s)+" pyspark; echo pyspark/python/lib/py4j*.zip >py4j.pth").Succeed(t)
+		r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+e2e.ProjectScript(t, "uv")+installProject+linkPySpark(rigSparkHome(s))).Succeed(t)
 		r.client.shell(t, "root", "umount /usr/bin/hearth; rm /usr/bin/hearth; install -D -m 644 ~ann/shop/uv.toml /etc/uv/uv.toml")
 		dev := r.inProject(t, "exec ~/venv/bin/hearth dev")
 		dev.AwaitLog(t, "The cluster is ready")
@@ -72,7 +82,8 @@ print("notebook:", spark.range(0, 1, 1, 1).select(udf(shop.greet)(col("id"))).co
 func TestSparkConnect_TwoNotebooksOfAProject(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newSecretsRig(t, s).withUV(t)
-		r.inProject(t, e2e.WheelScript(t, r.shared, "jupyter")+e2e.ProjectScript(t, "poetry")+installProject).Succeed(t)
+		r.inProject(t, e2e.WheelScript(t, r.shared, "jupyter")+matchClient(s.Version, rigSparkHome(s))+
+			e2e.ProjectScript(t, "poetry")+installProject).Succeed(t)
 		r.client.write(t, "/etc/notebooks.py", e2e.ReadText(t, "testdata/two_notebooks.py"))
 		notebooks := r.inProject(t, "~/venv/bin/python /etc/notebooks.py")
 		for _, step := range []string{"hello 1st", "hi 1st", "kill the master"} {
@@ -104,7 +115,7 @@ runpy.run_module(sys.argv[0], run_name="__main__")`)
 		r.client.write(t, "/etc/cell.py", `import hearth_spark
 from pyspark.sql.functions import udf
 hearth_spark.connect().range(0, 1, 1, 1).select(udf(lambda: "it works")()).show()`)
-		out := r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+"~/venv/bin/python /etc/cell.py").Succeed(t)
+		out := r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+matchClient(s.Version, rigSparkHome(s))+"~/venv/bin/python /etc/cell.py").Succeed(t)
 		wantMatches(t, out, "another Python version", "it works")
 	})
 }
