@@ -370,6 +370,7 @@ func TestSparkConnect_FollowsReplacedRelease(t *testing.T) {
 		t.Skip("needs two releases of Spark 4")
 	}
 	old, next, link := installs[0], installs[len(installs)-1], filepath.Join(t.TempDir(), "spark")
+	countInMatrix(t, next.Version)
 	if err := os.Symlink(old.Home, link); err != nil {
 		t.Fatal(err)
 	}

@@ -20,8 +20,7 @@ const (
 // guideSpark installs a release that a guide names. The result counts for the first release under test.
 func guideSpark(t *testing.T, versions ...string) (installs []e2e.SparkInstall) {
 	t.Helper()
-	column := sparkInstalls(t)[0].Version
-	t.Cleanup(func() { recordSpark(t, "Tools", column) })
+	countInMatrix(t, sparkInstalls(t)[0].Version)
 	for _, version := range versions {
 		e2e.RunInstaller(t, "tools/install-spark.sh", version)
 		installs = append(installs, e2e.FindSpark(t, version))

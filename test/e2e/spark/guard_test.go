@@ -161,7 +161,7 @@ func TestSparkSecurity_DriverPortIsGuardedFromTheStart(t *testing.T) {
 			"client": clientMode, "cluster": clusterMode, "spark-shell": sparkShell,
 		} {
 			t.Run(s.Version+"/"+mode, func(t *testing.T) {
-				t.Cleanup(func() { recordSpark(t, "Security", s.Version) })
+				countInMatrix(t, s.Version)
 				port, check := probeDriverPort(t)
 				run(t, s, port)
 				check()

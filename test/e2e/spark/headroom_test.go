@@ -15,6 +15,7 @@ import (
 func TestSparkClusterMode_ThreeJobsOnTwoCores(t *testing.T) {
 	installs := sparkInstalls(t)
 	s := installs[len(installs)-1]
+	countInMatrix(t, s.Version)
 	jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1, Cores: 2}, s)
 	rest := sparkREST{url: "http://" + c.Masters[0].SparkREST}
 	var ids []string

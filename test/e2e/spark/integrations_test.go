@@ -232,8 +232,7 @@ func (g *guide) followHistoryLink(t *testing.T, a api.JobView) {
 
 // Snakemake needs no Spark, but it needs the rig.
 func TestSparkTools_Snakemake(t *testing.T) {
-	version := sparkInstalls(t)[0].Version
-	t.Cleanup(func() { recordSpark(t, "Tools", version) })
+	countInMatrix(t, sparkInstalls(t)[0].Version)
 	g := newGuide(t, "snakemake", "carol")
 	g.activate(e2e.PythonEnv(t, "snakemake"))
 	g.storeLogin(t)

@@ -20,7 +20,7 @@ import (
 func forEveryRelease(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
 	for _, s := range slices.Concat(sparkInstalls(t), smokeInstalls(t)) {
 		t.Run(s.Version, func(t *testing.T) {
-			t.Cleanup(func() { recordSpark(t, "Java", s.Version) })
+			countInMatrix(t, s.Version)
 			test(t, s)
 		})
 	}
@@ -43,6 +43,7 @@ func agentJar(t *testing.T) string {
 func guardOption(t *testing.T) string { return jvm.AgentOption(agentJar(t), jvm.Guard) }
 
 func TestSparkJava_IsFormatted(t *testing.T) {
+	countInMatrix(t, sparkInstalls(t)[0].Version)
 	e2e.RunTool(t, "", e2e.RepoPath("tools/format-java.sh"), "--check")
 }
 
@@ -85,7 +86,9 @@ func TestSparkJava_Compiles(t *testing.T) {
 }
 
 func TestSparkJava_PacerRequestsExecutorsByTaskTime(t *testing.T) {
-	startJava(t, sparkInstalls(t)[0], agentJar(t), jvm.Compiler, e2e.SparkTestdata(t, "Pacing.java"), "Pacing").Succeed(t)
+	s := sparkInstalls(t)[0]
+	countInMatrix(t, s.Version)
+	startJava(t, s, agentJar(t), jvm.Compiler, e2e.SparkTestdata(t, "Pacing.java"), "Pacing").Succeed(t)
 }
 
 func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
@@ -124,6 +127,7 @@ func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
 
 func TestSparkJava_DriverDoesNotStartUnguarded(t *testing.T) {
 	s := sparkInstalls(t)[0]
+	countInMatrix(t, s.Version)
 	for change, members := range map[string]string{
 		"channelActive": "io.netty.channel.Channel channel; RpcHandler rpcHandler;",
 		"rpcHandler":    "io.netty.channel.Channel channel; public void channelActive() {}",

@@ -95,11 +95,17 @@ func forEachSpark(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
 	}
 	for _, s := range installs {
 		t.Run(s.Version, func(t *testing.T) {
-			// The first cleanup runs last, after the cluster's final checks.
-			t.Cleanup(func() { recordSpark(t, topic.name, s.Version) })
+			countInMatrix(t, s.Version)
 			test(t, s)
 		})
 	}
+}
+
+// countInMatrix records the test's result for a release, under the topic in the test's name. Call it before
+// starting a cluster, so that the result includes the cluster's final checks.
+func countInMatrix(t *testing.T, version string) {
+	topic, _, _ := strings.Cut(strings.TrimPrefix(t.Name(), "TestSpark"), "_")
+	t.Cleanup(func() { recordSpark(t, topic, version) })
 }
 
 func recordSpark(t *testing.T, topic, version string) {

@@ -23,7 +23,7 @@ func TestSparkReleases_Smoke(t *testing.T) {
 	url, conf := e2e.SparkURL(c.Masters...), e2e.SparkAuthenticated(e2e.SparkConf{"spark.network.crypto.enabled": "true"})
 	for _, s := range installs[1:] {
 		t.Run(s.Version, func(t *testing.T) {
-			t.Cleanup(func() { recordSpark(t, "Releases", s.Version) })
+			countInMatrix(t, s.Version)
 			d := s.StartDriver(t, url, conf)
 			pid := e2e.RunningExecutors(c.AwaitRunning(t, d.App, 1))[0].PID
 			if got := e2e.ReadText(t, fmt.Sprintf("/proc/%d/cmdline", pid)); !strings.Contains(got, s.Home) {

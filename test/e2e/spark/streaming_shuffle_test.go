@@ -18,6 +18,7 @@ import (
 func TestSparkSecurity_StreamingShuffleNeedsConsent(t *testing.T) {
 	installs := sparkInstalls(t)
 	s := installs[len(installs)-1]
+	countInMatrix(t, s.Version)
 	if release.Compare(s.Version, "4.3") < 0 {
 		t.Skip("needs Spark 4.3")
 	}
