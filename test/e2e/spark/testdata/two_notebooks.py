@@ -36,6 +36,8 @@ def edit(greeting):
 
 first, second = Notebook(), Notebook()
 first.run("import os, pyspark.sql.connect.session; before = dict(os.environ)")
+# A full PySpark needs this variable to use Spark Connect. pyspark-client needs none.
+first.run("if not pyspark.util.is_remote_only(): before['SPARK_CONNECT_MODE_ENABLED'] = '1'")
 first.run(CELL % "", "waiting for driver-", "hello 1st")
 first.run("print(os.environ.items() ^ before.items())", "set()")
 first.run("print(spark is hearth_spark.connect(requirements='.'))", "True")
