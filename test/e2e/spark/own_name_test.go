@@ -28,6 +28,7 @@ server.accept()
 // No JVM runs. With hostNames, host2 and host3 resolve their own names to 127.0.1.1.
 func TestSparkDeployment_GangListensOnItsHosts(t *testing.T) {
 	testtier.Long(t)
+	countInMatrix(t, sparkInstalls(t)[0].Version)
 	for _, kind := range []addresses{hostNames, behindNAT} {
 		t.Run(fmt.Sprint(kind), func(t *testing.T) {
 			r := newRig(t, rigOptions{addresses: kind})

@@ -47,6 +47,7 @@ func (n newcomer) save(t *testing.T, page, heading, name string) {
 }
 
 func TestSparkTools_ReadmeAndTutorial(t *testing.T) {
+	countInMatrix(t, sparkInstalls(t)[0].Version)
 	readme, tutorial := e2e.RepoPath("README.md"), e2e.RepoPath("docs/getting-started/tutorial.md")
 	quickStart, start := e2e.DocBlocks(t, readme, "## Quick start", "sh"), e2e.DocBlocks(t, tutorial, "## 1. Start a cluster", "sh")
 	if !strings.HasPrefix(quickStart[0], strings.TrimSpace(start[0])+" ") {
