@@ -28,7 +28,7 @@ func (th Threshold) Errorf(format string, args ...any) {
 		th.t.Error(message)
 		return
 	}
-	th.t.Log("would fail in make nightly:", message)
+	th.t.Log("would fail with HEARTH_TEST_TIMED=1:", message)
 }
 
 // Nightly skips the test unless HEARTH_TEST_TIMED or HEARTH_TEST_FULL is set. It is for a test that is only a
