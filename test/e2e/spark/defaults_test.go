@@ -12,10 +12,14 @@ import (
 )
 
 // newLargeCluster has policy=fair, no Spark properties, and a worker that offers 32 cores and 128 GiB.
+// The machine has far less memory, and the garbage in eight executors' heaps reaches 22 GiB, so a quota limits
+// the job to a driver and two executors of the default size.
 func newLargeCluster(t *testing.T, s e2e.SparkInstall) *e2e.Cluster {
 	t.Helper()
 	t.Setenv("JAVA_TOOL_OPTIONS", e2e.QuickJIT)
-	return e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+	c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+	c.Run(t, "settings", "set", "user_cores=9").WantCode(t, 0)
+	return c
 }
 
 // finishHeapJobs runs a command with heap_jobs.py and the jobs as its last arguments.
