@@ -106,6 +106,9 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	changed := len(added) > 0
 	for id, count := range targets {
 		changed = changed || app.Targets[id] != count
+		if count > app.Targets[id] {
+			app.RaisedTick = t.tick
+		}
 	}
 	if changed && app.Targets[model.ProfileDefault] == 0 {
 		t.watchDowntime(app, true)
@@ -135,6 +138,9 @@ func (t *tx) newProfiles(a *model.Job, list []*replogv1.NumberedProfile) (map[in
 		}
 		if err := prof.Validate(); err != nil {
 			return nil, fmt.Errorf("profile %d: %w", id, err)
+		}
+		if prof.Elastic() {
+			return nil, fmt.Errorf("%w: profile %d: only the default profile can have min_cores", model.ErrInvalid, id)
 		}
 		old, known := a.Profiles[id]
 		if !known {

@@ -70,7 +70,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 // Finished. before is its last non-terminal state.
 func (t *tx) retireProcess(j *model.Job, e *model.Executor, before model.ExecutorState) {
 	if before.Live() {
-		t.countLive(j, e.Profile, -1)
+		t.countLive(j, e, -1)
 	} else {
 		j.Stopping--
 	}

@@ -27,7 +27,7 @@ func demandsOf(j *model.Job) []demand {
 		first.what = "its driver"
 	}
 	if s.SparkSubmit && s.ExecutorProfile.MemoryMiB != 0 {
-		return []demand{first, {"its executor", 1, s.ExecutorProfile, s.ExecutorRequire}}
+		return []demand{first, {"its executor", 1, s.ExecutorProfile.Smallest(), s.ExecutorRequire}}
 	}
 	return []demand{first}
 }

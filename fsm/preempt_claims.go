@@ -131,7 +131,7 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 				fmt.Sprintf("victim %s is already leaving, or exempt from preemption", v.Ref)
 		}
 		n := v.ReturnedCores
-		canShrink := a.Profiles[e.Profile].Cores <= 0 && e.State.Live()
+		canShrink := coresMatch(n, a.Profiles[e.Profile]) && e.State.Live()
 		cannotReturn := n > 0 && !canShrink
 		if n < 0 || n >= e.Cores || cannotReturn {
 			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)

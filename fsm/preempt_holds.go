@@ -158,14 +158,19 @@ func (t *tx) dropStaleHolds() {
 // trimHolds ends the holds that a writable job no longer wants or may not use.
 func (t *tx) trimHolds(a *model.Job) {
 	t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return a.Quarantined || excluded(a, h.Worker, t.tick) })
-	unmet := make(map[int]int, len(a.Profiles))
-	for id := range a.Profiles {
-		unmet[id] = model.Unmet(a, id)
+	// Dropping a hold that is smaller than its profile need not lower the excess, hence the loop.
+	for dropped := true; dropped; {
+		unmet := make(map[int]int, len(a.Profiles))
+		for id := range a.Profiles {
+			unmet[id] = model.Unmet(a, id)
+		}
+		before := len(a.Holds)
+		t.dropHolds(a.ID, func(_ int, h model.Hold) bool {
+			unmet[h.Profile]++
+			return unmet[h.Profile] <= 0
+		})
+		dropped = len(a.Holds) < before
 	}
-	t.dropHolds(a.ID, func(_ int, h model.Hold) bool {
-		unmet[h.Profile]++
-		return unmet[h.Profile] <= 0
-	})
 	if model.HoldCount(a, model.ProfileDefault) < model.GangNeeds(a) {
 		t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return h.Profile == model.ProfileDefault })
 	}

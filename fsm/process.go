@@ -90,7 +90,7 @@ func (t *tx) processMoved(j *model.Job, e *model.Executor, before model.Executor
 			by = 1
 		}
 		j = t.editJob(j)
-		t.countLive(j, e.Profile, by)
+		t.countLive(j, e, by)
 		j.Stopping -= by
 		if j.Gang() != nil { // a batch job's executor never becomes live again
 			t.abortGang(j, e)
@@ -106,10 +106,11 @@ func (t *tx) processMoved(j *model.Job, e *model.Executor, before model.Executor
 	}
 }
 
-func (t *tx) countLive(j *model.Job, profile, by int) {
-	j.Live[profile] += by
-	if j.Live[profile] == 0 {
-		delete(j.Live, profile)
+func (t *tx) countLive(j *model.Job, e *model.Executor, by int) {
+	j.LiveCores += by * e.Cores
+	j.Live[e.Profile] += by
+	if j.Live[e.Profile] == 0 {
+		delete(j.Live, e.Profile)
 	}
 }
 

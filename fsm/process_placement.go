@@ -87,7 +87,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		e.Batch = t.takeIndex(j, w.ID)
 	}
 	t.placeProcess(e, w)
-	j.Live[e.Profile]++
+	t.countLive(j, e, 1)
 	j.CoresGranted += e.Cores
 	j.MemoryGrantedMiB += e.MemoryMiB
 	t.allocate(j, 1, e.Amount())
@@ -111,7 +111,7 @@ func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) (model.R
 		return model.RejectJobEnded, fmt.Sprintf("state is %s", a.State)
 	case !known:
 		return model.RejectInvalid, fmt.Sprintf("unknown profile %d", p.Profile)
-	case !coresMatch(p.Cores, prof) || p.MemoryMiB != prof.MemoryMiB:
+	case !coresMatch(p.Cores, prof) || p.MemoryMiB != prof.WithCores(p.Cores).MemoryMiB:
 		return model.RejectInvalid, fmt.Sprintf("%d cores and %d MiB do not match profile %d",
 			p.Cores, p.MemoryMiB, p.Profile)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:
@@ -145,13 +145,9 @@ func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) (model.R
 	return t.overDriverLimits(a)
 }
 
-// coresMatch reports whether a process of a profile may have this many cores. A profile with unset cores
-// accepts any valid number.
+// coresMatch reports whether a process of a profile may have this many cores.
 func coresMatch(cores int, prof model.Profile) bool {
-	if cores < 1 || cores > model.MaxCores {
-		return false
-	}
-	return prof.Cores <= 0 || cores == prof.Cores
+	return cores >= 1 && prof.CoresWithin(cores) == cores
 }
 
 // maxExecutorID is the largest ID that fits the log's int32 fields.
@@ -275,6 +271,7 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 			plan.Holds = slices.Delete(plan.Holds, hold, hold+1)
 		}
 		plan.Live[p.Profile]++
+		plan.LiveCores += p.Cores
 		plan.CoresGranted += p.Cores
 		plan.NextExecutor++
 		if plan.Batch != nil {

@@ -156,7 +156,7 @@ func (c *checker) checkJob(a *model.Job) {
 		c.bad("job %s: state %q", a.ID, a.State)
 	}
 	live := map[int]int{}
-	var stopping, draining, cores, leaving int
+	var stopping, draining, cores, liveCores, leaving int
 	var memoryMiB int64
 	c.s.executors.walk(jobKey(a), func(e *model.Executor) bool {
 		cores += e.Cores
@@ -169,6 +169,7 @@ func (c *checker) checkJob(a *model.Job) {
 		}
 		if e.State.Live() {
 			live[e.Profile]++
+			liveCores += e.Cores
 		} else {
 			stopping++
 		}
@@ -176,6 +177,9 @@ func (c *checker) checkJob(a *model.Job) {
 	})
 	if memoryMiB != a.MemoryGrantedMiB {
 		c.bad("job %s: counts %d MiB; recomputed %d", a.ID, a.MemoryGrantedMiB, memoryMiB)
+	}
+	if liveCores != a.LiveCores {
+		c.bad("job %s: counts %d live cores; recomputed %d", a.ID, a.LiveCores, liveCores)
 	}
 	if draining != a.Draining {
 		c.bad("job %s: counts %d draining executors; recomputed %d", a.ID, a.Draining, draining)

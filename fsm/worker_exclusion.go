@@ -109,7 +109,7 @@ func (v *Scheduling) appCanSpare(key barredKey, a *model.Job) bool {
 		if id == model.ProfileDefault {
 			need = max(1, a.Spec.MinExecutors)
 		}
-		if !v.canSpare(key, v.barredSet(key, a), need, p, a.Spec.Require) {
+		if !v.canSpare(key, v.barredSet(key, a), need, p.Smallest(), a.Spec.Require) {
 			return false
 		}
 	}

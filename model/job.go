@@ -18,6 +18,10 @@ type Profile struct {
 	MemoryMiB int64 // includes Overhead
 	Overhead  Overhead
 	Resources map[string]int // number of addresses by resource name
+	// MinCores is set if Hearth has chosen the cores of a Spark application's default profile, which is then Elastic.
+	// It is the cores of one task. FixedHeap is set with it if the user has named the heap, which then never shrinks.
+	MinCores  int
+	FixedHeap bool
 }
 
 // Clone returns a deep copy.
@@ -185,6 +189,8 @@ type Job struct {
 	// Profiles and Targets say how many processes of which size the job wants. A driver wants one.
 	Profiles map[int]Profile
 	Targets  map[int]int
+	// RaisedTick is when a driver last raised a target, or 0.
+	RaisedTick int64
 
 	// NextExecutor is the ID of the next process. Executors count from 0 and attempts from 1. A restore skips far
 	// ahead, because workers may still run processes that the restored state does not know.
@@ -193,6 +199,7 @@ type Job struct {
 	// not exited. Together they are the job's records in the process table, and CoresGranted and MemoryGrantedMiB
 	// are the sums over those records. So a job can be terminal and still hold cores.
 	Live             map[int]int
+	LiveCores        int // of all profiles
 	Stopping         int
 	CoresGranted     int
 	MemoryGrantedMiB int64

@@ -8,9 +8,23 @@ import (
 // remaining completions, less the singletons that are still stopping.
 // While an executor of a Spark application is draining, a target of 0 counts as 1, until Job.PeerReleased is set.
 // The result is never negative, and MaxExecutors means unlimited. The FSM rejects placements beyond it.
+//
+// An Elastic profile also wants enough executors to make up for the smaller ones that it has; see UnmetCores. That
+// number is rounded up, so even a notebook with a target of 0 may get the smaller replacement of its last executor.
 func Wanted(a *Job, profile int) int {
+	target, p := fullSizeTarget(a, profile), a.Profiles[profile]
+	if !p.Elastic() || getsNoProcesses(a) {
+		return target
+	}
+	return min(target+(missingCores(a)+p.Cores-1)/p.Cores, MaxExecutors)
+}
+
+func getsNoProcesses(a *Job) bool { return a.State.Terminal() || a.ContextStopped || a.Replacing }
+
+// fullSizeTarget is Wanted for executors that all have the size of their profile.
+func fullSizeTarget(a *Job, profile int) int {
 	target, ok := a.Targets[profile]
-	if !ok || a.State.Terminal() || a.ContextStopped || a.Replacing {
+	if !ok || getsNoProcesses(a) {
 		return 0
 	}
 	if target == TargetUnlimited {

@@ -61,7 +61,7 @@ func (a Amount) Covers(need Amount) bool { return !a.Plus(-1, need).Overdrawn() 
 
 // Amount returns what one executor of the profile holds if it has the given cores.
 func (p Profile) Amount(cores int) Amount {
-	return Amount{}.Plus(1, Amount{Cores: cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources})
+	return Amount{}.Plus(1, Amount{Cores: cores, MemoryMiB: p.WithCores(cores).MemoryMiB, Resources: p.Resources})
 }
 
 // Amount returns what the process holds until it exits.

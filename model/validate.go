@@ -60,6 +60,10 @@ func (s JobSpec) Validate() error {
 	default:
 		bad("kind %q: must be %q, %q, %q, %q or %q", s.Kind, KindBatch, KindService, KindTasks, KindSpark, KindDriver)
 	}
+	mayBeElastic := s.Kind == KindSpark && s.MinExecutors <= 1
+	if s.Profile.MinCores != 0 && !mayBeElastic {
+		bad("min_cores: supported only for the executors of kind %q, without min_executors", KindSpark)
+	}
 	if s.Spark != nil && s.Kind != KindSpark {
 		bad("spark: supported only for kind %q", KindSpark)
 	}
@@ -201,7 +205,7 @@ func (s JobSpec) validateCommandKind(bad func(string, ...any)) {
 func (p Profile) Validate() error { return errors.Join(p.validate()...) }
 
 func (p Profile) validate() []error {
-	errs := p.Overhead.validate(p.MemoryMiB)
+	errs := append(p.Overhead.validate(p.MemoryMiB), p.validateElastic()...)
 	if p.Cores < 0 || p.Cores > MaxCores {
 		errs = append(errs, fmt.Errorf("%w: executor_cores %d: must be between 1 and %d, or unset",
 			ErrInvalid, p.Cores, MaxCores))

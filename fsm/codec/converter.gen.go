@@ -291,8 +291,10 @@ func JobFromProto(source *v1.Job) *model.Job {
 		modelJob.PythonLock = (*source).PythonLock
 		modelJob.Profiles = decodeProfiles((*source).Profiles)
 		modelJob.Targets = decodeProfileCounts((*source).Targets)
+		modelJob.RaisedTick = (*source).RaisedTick
 		modelJob.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelJob.Live = decodeProfileCounts((*source).Live)
+		modelJob.LiveCores = decodeInt64((*source).LiveCores)
 		modelJob.Stopping = decodeInt32((*source).Stopping)
 		modelJob.CoresGranted = decodeInt32((*source).CoresGranted)
 		modelJob.MemoryGrantedMiB = (*source).MemoryGrantedMib
@@ -420,6 +422,8 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.Stopping = encodeInt32((*source).Stopping)
 		replogv1Job.Draining = encodeInt32((*source).Draining)
 		replogv1Job.PeerReleased = (*source).PeerReleased
+		replogv1Job.LiveCores = encodeInt64((*source).LiveCores)
+		replogv1Job.RaisedTick = (*source).RaisedTick
 		replogv1Job.ContextStopped = (*source).ContextStopped
 		replogv1Job.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Job.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs

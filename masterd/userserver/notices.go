@@ -67,8 +67,8 @@ func overLimitWithServer(d *model.Job, why api.Why) bool {
 // executorFits reports whether an executor would fit on a worker in service if only the server were running.
 func executorFits(v *fsm.View, d, app *model.Job) bool {
 	return anyWorker(v, func(w *model.Worker) bool {
-		cores := max(app.Spec.Profile.Cores, 1)
-		memory := app.Spec.Profile.MemoryMiB
+		smallest := app.Spec.Profile.Smallest()
+		cores, memory := smallest.Cores, smallest.MemoryMiB
 		if w.ID == d.Worker {
 			cores += d.Spec.Profile.Cores
 			memory += d.Spec.Profile.MemoryMiB

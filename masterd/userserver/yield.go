@@ -161,12 +161,17 @@ func surplusExecutors(v *fsm.View, d *model.Job) (surplus []model.ExecutorRef) {
 		return nil
 	}
 	live := map[int]int{} // by resource profile
+	spareCores := -model.UnmetCores(app, model.ProfileDefault)
 	v.Executors(app.ID, func(e *model.Executor) bool {
 		if !e.State.Live() {
 			return true
 		}
 		live[e.Profile]++
-		if live[e.Profile] > model.Wanted(app, e.Profile) {
+		switch elastic := app.Profiles[e.Profile].Elastic(); {
+		case elastic && e.Cores <= spareCores:
+			spareCores -= e.Cores
+			surplus = append(surplus, e.Ref())
+		case !elastic && live[e.Profile] > model.Wanted(app, e.Profile):
 			surplus = append(surplus, e.Ref())
 		}
 		return true

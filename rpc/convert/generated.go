@@ -3260,6 +3260,8 @@ func modelProfileToPClusterv1Profile(source model.Profile) *v1.Profile {
 		}
 	}
 	clusterv1Profile.Overhead = modelOverheadToPClusterv1Overhead(source.Overhead)
+	clusterv1Profile.MinCores = encodeInt(source.MinCores)
+	clusterv1Profile.FixedHeap = source.FixedHeap
 	return &clusterv1Profile
 }
 
@@ -3903,6 +3905,8 @@ func pClusterv1ProfileToModelProfile(source *v1.Profile) model.Profile {
 				modelProfile.Resources[key] = decodeInt(value)
 			}
 		}
+		modelProfile.MinCores = decodeInt((*source).MinCores)
+		modelProfile.FixedHeap = (*source).FixedHeap
 	}
 	return modelProfile
 }

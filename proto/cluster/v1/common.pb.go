@@ -434,11 +434,15 @@ func (x *Addresses) GetValues() []string {
 }
 
 type Profile struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cores         int64                  `protobuf:"varint,1,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,2,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Resources     map[string]int64       `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Overhead      *Overhead              `protobuf:"bytes,4,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Cores     int64                  `protobuf:"varint,1,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib int64                  `protobuf:"varint,2,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Resources map[string]int64       `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Overhead  *Overhead              `protobuf:"bytes,4,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	// If set, cores is a maximum, and a Spark executor may have any multiple of min_cores up to it.
+	MinCores int64 `protobuf:"varint,5,opt,name=min_cores,json=minCores,proto3" json:"min_cores,omitempty"`
+	// Such an executor keeps the whole heap, which otherwise shrinks with its cores.
+	FixedHeap     bool `protobuf:"varint,6,opt,name=fixed_heap,json=fixedHeap,proto3" json:"fixed_heap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -499,6 +503,20 @@ func (x *Profile) GetOverhead() *Overhead {
 		return x.Overhead
 	}
 	return nil
+}
+
+func (x *Profile) GetMinCores() int64 {
+	if x != nil {
+		return x.MinCores
+	}
+	return 0
+}
+
+func (x *Profile) GetFixedHeap() bool {
+	if x != nil {
+		return x.FixedHeap
+	}
+	return false
 }
 
 // The parts of a Spark process's memory that are not heap.
@@ -1860,13 +1878,16 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\tHeartbeat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\"#\n" +
 	"\tAddresses\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xfe\x01\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x02\n" +
 	"\aProfile\x12\x14\n" +
 	"\x05cores\x18\x01 \x01(\x03R\x05cores\x12\x1d\n" +
 	"\n" +
 	"memory_mib\x18\x02 \x01(\x03R\tmemoryMib\x12G\n" +
 	"\tresources\x18\x03 \x03(\v2).hearth.cluster.v1.Profile.ResourcesEntryR\tresources\x127\n" +
-	"\boverhead\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x1a<\n" +
+	"\boverhead\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12\x1b\n" +
+	"\tmin_cores\x18\x05 \x01(\x03R\bminCores\x12\x1d\n" +
+	"\n" +
+	"fixed_heap\x18\x06 \x01(\bR\tfixedHeap\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"h\n" +

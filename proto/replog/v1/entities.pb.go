@@ -1422,8 +1422,11 @@ type Profile struct {
 	BaseOverheadMib int64 `protobuf:"varint,4,opt,name=base_overhead_mib,json=baseOverheadMib,proto3" json:"base_overhead_mib,omitempty"`
 	OffHeapMib      int64 `protobuf:"varint,5,opt,name=off_heap_mib,json=offHeapMib,proto3" json:"off_heap_mib,omitempty"`
 	PysparkMib      int64 `protobuf:"varint,6,opt,name=pyspark_mib,json=pysparkMib,proto3" json:"pyspark_mib,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// See model.Profile.Elastic.
+	MinCores      int32 `protobuf:"varint,7,opt,name=min_cores,json=minCores,proto3" json:"min_cores,omitempty"`
+	FixedHeap     bool  `protobuf:"varint,8,opt,name=fixed_heap,json=fixedHeap,proto3" json:"fixed_heap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Profile) Reset() {
@@ -1496,6 +1499,20 @@ func (x *Profile) GetPysparkMib() int64 {
 		return x.PysparkMib
 	}
 	return 0
+}
+
+func (x *Profile) GetMinCores() int32 {
+	if x != nil {
+		return x.MinCores
+	}
+	return 0
+}
+
+func (x *Profile) GetFixedHeap() bool {
+	if x != nil {
+		return x.FixedHeap
+	}
+	return false
 }
 
 type ProcessCommand struct {
@@ -2544,6 +2561,8 @@ type Job struct {
 	Stopping     int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	Draining     int32 `protobuf:"varint,36,opt,name=draining,proto3" json:"draining,omitempty"`
 	PeerReleased bool  `protobuf:"varint,37,opt,name=peer_released,json=peerReleased,proto3" json:"peer_released,omitempty"`
+	LiveCores    int64 `protobuf:"varint,88,opt,name=live_cores,json=liveCores,proto3" json:"live_cores,omitempty"`
+	RaisedTick   int64 `protobuf:"varint,89,opt,name=raised_tick,json=raisedTick,proto3" json:"raised_tick,omitempty"`
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
@@ -2832,6 +2851,20 @@ func (x *Job) GetPeerReleased() bool {
 		return x.PeerReleased
 	}
 	return false
+}
+
+func (x *Job) GetLiveCores() int64 {
+	if x != nil {
+		return x.LiveCores
+	}
+	return 0
+}
+
+func (x *Job) GetRaisedTick() int64 {
+	if x != nil {
+		return x.RaisedTick
+	}
+	return 0
 }
 
 func (x *Job) GetContextStopped() bool {
@@ -6275,7 +6308,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"spark_addr\x18\n" +
 	" \x01(\tR\tsparkAddr\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\"\xed\x01\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\xa9\x02\n" +
 	"\aProfile\x12\x14\n" +
 	"\x05cores\x18\x01 \x01(\x05R\x05cores\x12\x1d\n" +
 	"\n" +
@@ -6285,7 +6318,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\foff_heap_mib\x18\x05 \x01(\x03R\n" +
 	"offHeapMib\x12\x1f\n" +
 	"\vpyspark_mib\x18\x06 \x01(\x03R\n" +
-	"pysparkMib\"H\n" +
+	"pysparkMib\x12\x1b\n" +
+	"\tmin_cores\x18\a \x01(\x05R\bminCores\x12\x1d\n" +
+	"\n" +
+	"fixed_heap\x18\b \x01(\bR\tfixedHeap\"H\n" +
 	"\x0eProcessCommand\x12\x12\n" +
 	"\x04argv\x18\x01 \x03(\tR\x04argv\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\tR\x03env\x12\x10\n" +
@@ -6384,7 +6420,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xec\x0f\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xac\x10\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6422,7 +6458,11 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
 	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12\x1a\n" +
 	"\bdraining\x18$ \x01(\x05R\bdraining\x12#\n" +
-	"\rpeer_released\x18% \x01(\bR\fpeerReleased\x12'\n" +
+	"\rpeer_released\x18% \x01(\bR\fpeerReleased\x12\x1d\n" +
+	"\n" +
+	"live_cores\x18X \x01(\x03R\tliveCores\x12\x1f\n" +
+	"\vraised_tick\x18Y \x01(\x03R\n" +
+	"raisedTick\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
