@@ -52,7 +52,7 @@ type Config struct {
 	// Apps lists the active Spark applications in the local replica, which may be stale. The
 	// gateway does not modify them.
 	Apps func() []*model.Job
-	// App looks up one application in the same replica.
+	// App looks up one application or driver in the same replica.
 	App func(model.JobID) (*model.Job, bool)
 	// Site returns what a tenant's executors can use, from the same replica.
 	Site func(model.Tenant) sizing.Site

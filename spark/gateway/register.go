@@ -223,10 +223,11 @@ func parseInt(text string) (int, error) {
 }
 
 // profileOf fills in what p leaves unset from the default profile, like Spark's ApplicationInfo.
-// As on YARN, that includes the overhead, even if p has another heap.
+// As on YARN, that includes the overhead, even if p has another heap. The result is never elastic, because p's tasks
+// may need all its cores.
 func profileOf(p message.Profile, defaults model.Profile) model.Profile {
 	if p.TaskOnly {
-		return defaults
+		return defaults.WithCores(defaults.Cores)
 	}
 	resources := maps.Clone(p.Resources)
 	maps.DeleteFunc(resources, func(_ string, amount int) bool { return amount == 0 })

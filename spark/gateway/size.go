@@ -28,6 +28,11 @@ func (g *Gateway) withSize(
 		CoresMax: spec.CoresMax, MinExecutors: spec.MinExecutors, TaskCores: m.TaskCores,
 		Resources: spec.Profile.Resources, Require: spec.Require,
 	}
+	if ref, err := model.ParseExecutorRef(attempt); err == nil {
+		if driver, ok := g.cfg.App(ref.Job); ok {
+			want.Driver, want.DriverRuns = driver.Spec.Profile.Amount(driver.Spec.Profile.Cores), true
+		}
+	}
 	want.OverheadMiB = func(heapMiB int64) int64 {
 		p, err := defaultProfile(m, heapMiB)
 		if err != nil { // specOf has accepted the properties, so the heap is too large
@@ -49,8 +54,9 @@ func (g *Gateway) withSize(
 		return spec
 	}
 	profile.Cores = size.Cores
+	profile = want.MakeElastic(profile, defaults)
 	spec = spec.Clone()
-	spec.Profile, spec.Spark.Sizing = profile, defaults.Describe(size)
+	spec.Profile, spec.Spark.Sizing = profile, defaults.Describe(profile)
 	if defaults.Dynamic && spec.MinExecutors > 1 {
 		spec.Spark.Sizing += "; to start with a whole gang, set " + sizing.DynamicProperty + "=false"
 	}

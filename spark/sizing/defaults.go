@@ -129,7 +129,7 @@ func (d Defaults) YieldTo(installation, props map[string]string) {
 }
 
 // Describe says in one line what executors of the given size get, and which of it is d's. It returns "" if nothing is.
-func (d Defaults) Describe(size Size) string {
+func (d Defaults) Describe(size model.Profile) string {
 	var chosen []string
 	if d.Cores > 0 {
 		chosen = append(chosen, CoresProperty)
@@ -149,6 +149,9 @@ func (d Defaults) Describe(size Size) string {
 	if size.Cores == 1 {
 		cores = "1 core"
 	}
+	if size.Elastic() {
+		cores = "up to " + cores
+	}
 	return fmt.Sprintf("executors get %s and a heap of %s%s (defaults of %s)",
-		cores, model.FormatMemory(size.HeapMiB), number, strings.Join(chosen, ", "))
+		cores, model.FormatMemory(size.HeapMiB()), number, strings.Join(chosen, ", "))
 }

@@ -10,4 +10,6 @@
 //  2. A worker lets its spark-defaults.conf override those values (Defaults.YieldTo).
 //  3. A program can still set properties in code, and workers come and go. So the gateway chooses again when the
 //     driver registers (Site.Revise), and its choice is final.
+//
+// Cores that Hearth has chosen are a maximum, so the scheduler may start smaller executors (Request.MakeElastic).
 package sizing

@@ -2,6 +2,7 @@ package sizing
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -38,24 +39,48 @@ func NewSite(s model.Settings, t model.Tenant) Site {
 	}
 }
 
-// AttainableCores returns the cores of all the executors that an application would get if no other executor ran.
-// For example, two workers of 8 cores, one of which runs a driver, hold three executors of 4 cores.
-// It takes O(workers).
-func (s Site) AttainableCores(spec model.JobSpec) int {
-	executor := spec.Profile.Amount(max(spec.Profile.Cores, 1))
-	count := 0
-	for _, w := range s.suitable(Request{Require: spec.Require}) {
-		count += howManyFit(executor, w.Offer.Plus(-1, w.Drivers))
+func (s Site) withoutDrivers() Site {
+	s.Workers = slices.Clone(s.Workers)
+	for i := range s.Workers {
+		s.Workers[i].Drivers = model.Amount{}
 	}
+	s.QueueLimit.Drivers, s.UserLimit.Drivers = model.Amount{}, model.Amount{}
+	return s
+}
+
+// AttainableCores returns the cores of all the executors that an application would get if no other executor ran.
+// For example, two workers of 8 cores, one of which runs a driver, hold three executors of 4 cores, and also one of
+// 3 cores if the profile is elastic. It takes O(workers).
+func (s Site) AttainableCores(spec model.JobSpec) int {
+	p := spec.Profile
+	cores := 0
+	for _, w := range s.suitable(Request{Require: spec.Require}) {
+		cores += coresThatFit(p, w.Offer.Plus(-1, w.Drivers))
+	}
+	p.Resources = nil // limits do not cover them
 	for _, l := range []Limit{s.QueueLimit, s.UserLimit} {
-		cores, memoryMiB := l.Left(l.Drivers)
-		room := model.Amount{Cores: cores, MemoryMiB: memoryMiB}
-		count = min(count, howManyFit(model.Amount{Cores: executor.Cores, MemoryMiB: executor.MemoryMiB}, room))
+		coresLeft, memoryMiB := l.Left(l.Drivers)
+		cores = coresThatFit(p, model.Amount{Cores: min(cores, coresLeft), MemoryMiB: memoryMiB})
 	}
 	if total := cmp.Or(spec.CoresMax, s.CoresMax); total > 0 {
-		count = min(count, total/executor.Cores)
+		cores = min(cores, total-total%p.FewestCores())
 	}
-	return count * executor.Cores
+	return cores
+}
+
+// coresThatFit returns the cores of the full executors that fit in room, and of a smaller executor in the rest.
+func coresThatFit(p model.Profile, room model.Amount) int {
+	full := p.Amount(max(p.Cores, 1))
+	count := howManyFit(full, room)
+	rest := room.Plus(-count, full)
+	extra := 0
+	if p.Elastic() {
+		extra = p.CoresWithin(rest.Cores)
+	}
+	for extra > 0 && p.WithCores(extra).MemoryMiB > rest.MemoryMiB {
+		extra -= p.MinCores
+	}
+	return count*full.Cores + extra
 }
 
 func howManyFit(executor, room model.Amount) int {

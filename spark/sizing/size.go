@@ -12,8 +12,6 @@ const (
 	// maxDefaultCores is what the managed Spark services choose. Tasks share broadcasts and compiled code, and the
 	// executor is still a small unit for fair shares.
 	maxDefaultCores = 4
-	// minHeapMiB is Spark's default, so that no job gets less than on Standalone.
-	minHeapMiB = 1024
 	// minHeapPerCoreMiB applies on workers with little memory per core, and leaves some of their cores unused.
 	minHeapPerCoreMiB = 512
 	// ampleHeapPerCoreMiB decides how many cores a given heap gets.
@@ -43,14 +41,57 @@ type Request struct {
 	// OnePerTask is set if the driver asks for an executor for each task. Dynamic allocation does that unless it
 	// knows the cores.
 	OnePerTask bool
-	// Driver is what the application's driver will hold, if Site does not count it yet.
-	Driver model.Amount
+	// Driver is what the application's driver holds in cluster mode. DriverRuns is set if Site already counts it.
+	Driver     model.Amount
+	DriverRuns bool
+}
+
+// MakeElastic returns p as a maximum (see model.Profile.Elastic) if Hearth has chosen its cores. p and d are what
+// Revise has returned for r.
+func (r Request) MakeElastic(p model.Profile, d Defaults) model.Profile {
+	taskCores := max(r.TaskCores, 1)
+	if r.mayShrink(d) && p.Cores > taskCores && p.Cores%taskCores == 0 {
+		p.MinCores, p.FixedHeap = taskCores, d.HeapMiB == 0
+	}
+	return p
+}
+
+// mayShrink reports whether executors may have fewer cores than d. A GPU would lack the task that keeps it busy, and
+// a gang would lack slots.
+func (r Request) mayShrink(d Defaults) bool {
+	return d.Cores > 0 && len(r.Resources) == 0 && r.MinExecutors == 0
 }
 
 // Revise returns the size of r's executors, and which of its values are defaults. It fills in the zero fields of r,
 // and reconsiders those that still equal the earlier defaults. Without a suitable worker, it chooses the smallest
 // size, which fits almost any that joins later.
+//
+// The size lasts for the application's life, while other jobs' drivers come and go. So those drivers lower a maximum
+// only if that lets an executor start.
 func (s Site) Revise(r Request, earlier Defaults) (Size, Defaults) {
+	full, fullDefaults := s.withoutDrivers().choose(r, earlier)
+	if r.DriverRuns {
+		r.Driver = model.Amount{}
+	}
+	lowered, loweredDefaults := s.choose(r, earlier)
+	loweringHelps := !s.canStart(r, full, fullDefaults) && s.canStart(r, lowered, loweredDefaults)
+	if loweringHelps || !r.mayShrink(fullDefaults) {
+		return lowered, loweredDefaults
+	}
+	return full, fullDefaults
+}
+
+// canStart reports whether the smallest executor of a size fits beside the drivers.
+func (s Site) canStart(r Request, size Size, d Defaults) bool {
+	p := model.Profile{Cores: size.Cores, MemoryMiB: size.HeapMiB}
+	p = p.WithOverhead(model.Overhead{BaseMiB: r.OverheadMiB(size.HeapMiB)})
+	p = r.MakeElastic(p, d).Smallest()
+	workers := s.suitable(r)
+	return p.Cores <= s.largestCores(r, workers) && p.MemoryMiB <= s.largestMemory(r, workers, p.Cores, 1)
+}
+
+// choose is Revise for an executor that must fit at its full size beside the drivers of s and r.
+func (s Site) choose(r Request, earlier Defaults) (Size, Defaults) {
 	workers := s.suitable(r)
 	heapIsDefault := r.HeapMiB == 0 || r.HeapMiB == earlier.HeapMiB
 	coresAreDefault := r.Cores == 0 || r.Cores == earlier.Cores
@@ -139,7 +180,7 @@ func (s Site) chooseHeap(r Request, workers []Worker, cores int) int64 {
 	// The limits should have room for all the executors that the application has asked for.
 	executors := max(r.MinExecutors, s.totalCores(r)/cores, 1)
 	heapMiB = min(heapMiB, r.heapWithin(s.largestMemory(r, workers, cores, executors)))
-	heapMiB = max(heapMiB, unusual(max(minHeapMiB, int64(cores)*minHeapPerCoreMiB)))
+	heapMiB = max(heapMiB, unusual(max(model.MinHeapMiB, int64(cores)*minHeapPerCoreMiB)))
 
 	fitsMiB := r.heapWithin(s.largestMemory(r, workers, cores, max(r.MinExecutors, 1)))
 	if fitsMiB < smallestHeapMiB { // no heap fits now, so the application waits anyway

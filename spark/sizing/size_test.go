@@ -38,7 +38,7 @@ func TestRevise_ChoosesFromTheHardware(t *testing.T) {
 		"large workers":                {cluster(large, large), Request{}, Size{4, 11200}},
 		"a laptop, in client mode":     {cluster(worker(2, 8)), Request{}, Size{2, 5568}},
 		"a laptop, beside the driver":  {cluster(worker(2, 8)), Request{Driver: defaultDriver()}, Size{1, 2752}},
-		"a laptop, beside a notebook":  {cluster(crowded), Request{}, Size{1, 2752}},
+		"a laptop, beside a notebook":  {cluster(crowded), Request{}, Size{2, 5568}},
 		"four cores":                   {cluster(worker(4, 16)), Request{}, Size{2, 5568}},
 		"one core":                     {cluster(worker(1, 4)), Request{}, Size{1, 2752}},
 		"mixed machines":               {cluster(large, worker(8, 16)), Request{}, Size{4, 5568}},
@@ -69,7 +69,7 @@ func TestRevise_ChoosesFromTheHardware(t *testing.T) {
 		"a task for each GPU":    {cluster(large, withGPUs), Request{Resources: map[string]int{"gpu": 8}}, Size{8, 11200}},
 		"the user's core limit":  {Site{Workers: []Worker{large}, UserLimit: Limit{Limit: model.Limit{Cores: 3}}}, Request{Driver: defaultDriver()}, Size{2, 5568}},
 		"the queue's memory limit": {
-			Site{Workers: []Worker{large}, QueueLimit: Limit{model.Limit{MemoryMiB: 4 * gib}, defaultDriver()}}, Request{}, Size{2, 2304},
+			Site{Workers: []Worker{large}, QueueLimit: Limit{model.Limit{MemoryMiB: 4 * gib}, defaultDriver()}}, Request{}, Size{3, 3712},
 		},
 	} {
 		c.r.OverheadMiB = sparksOverhead
@@ -193,6 +193,64 @@ func TestAttainableCores_CountsTheExecutorsThatFit(t *testing.T) {
 		tc.spec.Profile.Cores, tc.spec.Profile.MemoryMiB = 4, 8*gib
 		if got := tc.site.AttainableCores(tc.spec); got != tc.want {
 			t.Errorf("%s: got %d cores, want %d", name, got, tc.want)
+		}
+	}
+}
+
+func TestAttainableCores_CountsSmallerExecutors(t *testing.T) {
+	busy, limited := worker(8, 32), cluster(worker(32, 128))
+	busy.Drivers = defaultDriver()
+	limited.UserLimit.Cores = 11
+	spec := model.JobSpec{Profile: model.Profile{Cores: 4, MinCores: 1, MemoryMiB: 8 * gib}}
+	for want, site := range map[int]Site{
+		14: cluster(busy, busy), 10: cluster(worker(32, 21)), 11: limited, 6: {Workers: limited.Workers, CoresMax: 6},
+	} {
+		if got := site.AttainableCores(spec); got != want {
+			t.Errorf("%+v: got %d cores, want %d", site, got, want)
+		}
+	}
+}
+
+func TestRevise_OtherDriversLowerAMaximumOnlyIfThatHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		drivers model.Amount
+		r       Request
+		want    Size
+	}{
+		"one core is left":      {model.Amount{Cores: 7, MemoryMiB: 24 * gib}, Request{}, Size{4, 11200}},
+		"no core is left":       {model.Amount{Cores: 8, MemoryMiB: 24 * gib}, Request{}, Size{4, 11200}},
+		"little memory is left": {model.Amount{Cores: 1, MemoryMiB: 30 * gib}, Request{}, Size{1, 1664}},
+		"a gang":                {model.Amount{Cores: 6}, Request{MinExecutors: 2}, Size{2, 5568}},
+		"its own driver":        {model.Amount{Cores: 6}, Request{Driver: model.Amount{Cores: 5}, DriverRuns: true}, Size{3, 8384}},
+	} {
+		w := worker(8, 32)
+		w.Drivers, c.r.OverheadMiB = c.drivers, sparksOverhead
+		if got, _ := cluster(w).Revise(c.r, Defaults{}); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestMakeElastic_OnlyForDefaultCores(t *testing.T) {
+	both := Size{4, 11200}
+	for name, c := range map[string]struct {
+		r         Request
+		defaults  Size
+		minCores  int
+		fixedHeap bool
+	}{
+		"defaults":             {Request{}, both, 1, false},
+		"a named heap":         {Request{}, Size{Cores: 4}, 1, true},
+		"named cores":          {Request{}, Size{HeapMiB: 11200}, 0, false},
+		"tasks of two cores":   {Request{TaskCores: 2}, both, 2, false},
+		"tasks of three cores": {Request{TaskCores: 3}, both, 0, false},
+		"tasks of four cores":  {Request{TaskCores: 4}, both, 0, false},
+		"a GPU":                {Request{Resources: map[string]int{"gpu": 1}}, both, 0, false},
+		"a gang":               {Request{MinExecutors: 2}, both, 0, false},
+	} {
+		got := c.r.MakeElastic(model.Profile{Cores: 4, MemoryMiB: 11200}, Defaults{Size: c.defaults})
+		if got.MinCores != c.minCores || got.FixedHeap != c.fixedHeap || got.Validate() != nil {
+			t.Errorf("%s: got %+v, want MinCores %d and FixedHeap %t", name, got, c.minCores, c.fixedHeap)
 		}
 	}
 }

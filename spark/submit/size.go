@@ -34,11 +34,7 @@ func SizeExecutors(spec *model.JobSpec, site sizing.Site) (summary string, err e
 		}
 		r = r.WithShuffleService(workers)
 	}
-	var sized model.JobSpec
-	if err := r.readSize(&sized); err != nil {
-		return "", err
-	}
-	spec.SparkProperties, spec.ExecutorProfile = r.Properties, sized.ExecutorProfile
+	spec.SparkProperties, spec.ExecutorProfile = r.Properties, size
 	return defaults.Describe(size), nil
 }
 
@@ -66,17 +62,19 @@ func SizeProperties(props map[string]string, site sizing.Site) (added map[string
 // defaults, from the file of `hearth spark properties`. driver is as in sizing.Request.
 func (r Request) chooseSize(
 	site sizing.Site, require map[string]string, driver model.Amount,
-) (sizing.Size, sizing.Defaults, error) {
+) (model.Profile, sizing.Defaults, error) {
 	want, wantErr := r.sizeRequest()
 	earlier, earlierErr := sizing.ParseDefaults(r.Properties[sizing.Property])
 	if err := errors.Join(wantErr, earlierErr); err != nil {
-		return sizing.Size{}, sizing.Defaults{}, err
+		return model.Profile{}, sizing.Defaults{}, err
 	}
 	want.Require, want.Driver = require, driver
 	size, defaults := site.Revise(want, earlier)
 	stillDynamic := earlier.Dynamic && r.property(sizing.DynamicProperty, "") == "true"
 	defaults.Dynamic = stillDynamic || sizing.LeavesNumberOpen(r.Properties)
-	return size, defaults, nil
+	overhead, err := r.overhead(executorPrefix, size.HeapMiB)
+	profile := model.Profile{Cores: size.Cores, MemoryMiB: size.HeapMiB, Resources: want.Resources}
+	return want.MakeElastic(profile.WithOverhead(overhead), defaults), defaults, err
 }
 
 // sizeRequest returns what the properties say about executors.

@@ -3,6 +3,7 @@ package submit
 import (
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,6 +55,10 @@ func TestSizeExecutors_FillsInOnlyWhatIsUnset(t *testing.T) {
 		got := strings.Join([]string{p[sizing.CoresProperty], p[sizing.MemoryProperty], p[sizing.DynamicProperty]}, " ")
 		if err != nil || got != c.want || summary == "" {
 			t.Errorf("%s: got %q, %q, %v; want %q and a summary", name, got, summary, err, c.want)
+		}
+		rigid := slices.Contains([]string{"Spark's default heap", "cores", "a gang", "a gang within a total", "GPUs", "large tasks"}, name)
+		if spec.ExecutorProfile.Elastic() == rigid || strings.Contains(summary, "up to") == rigid {
+			t.Errorf("%s: got %+v and %q, want a maximum: %t", name, spec.ExecutorProfile, summary, !rigid)
 		}
 		if heapMiB, _ := model.ParseMemory(p[sizing.MemoryProperty]); spec.ExecutorProfile.HeapMiB() != heapMiB {
 			t.Errorf("%s: the scheduler keeps room for %+v, but the heap is %d MiB", name, spec.ExecutorProfile, heapMiB)

@@ -97,6 +97,9 @@ func TestSimSpark_ProfileInheritsTheDefaultSizeAfterFailover(t *testing.T) {
 		if got := a.Profiles[1]; got.Cores != 4 || got.HeapMiB() != 11200 {
 			t.Errorf("got %+v, want the size of the default profile", got)
 		}
+		if !a.Profiles[0].Elastic() || a.Profiles[1].Elastic() {
+			t.Errorf("got %+v, want only the default profile to be elastic", a.Profiles)
+		}
 	})
 }
 

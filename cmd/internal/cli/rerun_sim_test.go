@@ -67,7 +67,7 @@ func TestSimRerun_PrintsTheSizeOfExecutors(t *testing.T) {
 		s := startSparkMaster(t, c)
 		c.StartWorkers(1)
 		c.AwaitWorkers(1, 10*time.Second)
-		const size = `hearth: executors get \d+ cores?`
+		const size = `hearth: executors get (up to )?\d+ cores?`
 		s.match("settings set policy=fair", 0)
 		s.match("kill --wait "+s.match("spark submit --detach --name etl file:/app.py", 0, size), 0)
 		s.match("rerun --detach etl", 0, size)

@@ -23,9 +23,9 @@ func TestSparkResources_DefaultSizeYieldsToTheUser(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		d := s.StartIdleDriver(t, nil)
 		for want, conf := range map[string]e2e.SparkConf{
-			"4 cores and a heap of 11200m": {},
-			"2 cores and a heap of 5568m":  {"spark.executor.cores": "2"},
-			"1 core and a heap of 1g":      {"spark.executor.memory": "1g"},
+			"up to 4 cores and a heap of 11200m": {},
+			"2 cores and a heap of 5568m":        {"spark.executor.cores": "2"},
+			"1 core and a heap of 1g":            {"spark.executor.memory": "1g"},
 		} {
 			conf["spark.cores.max"], conf["spark.executorEnv.HEARTH_MIN_EXECUTORS"] = "1000", "100" // too many to start, which saves JVMs
 			d.StartContext(t, e2e.SparkURL(c.Masters...), conf)
@@ -52,7 +52,7 @@ func TestSparkAllocation_DefaultRunsBarriersAndKeepsState(t *testing.T) {
 			"-c", "spark.ui.enabled=false", e2e.SparkTestdata(t, "elastic.py"), t.TempDir())
 		job.Succeed(t)
 		for _, want := range []string{
-			"hearth: executors get 4 cores and a heap of 11200m, and are added and removed as needed",
+			"hearth: executors get up to 4 cores and a heap of 11200m, and are added and removed as needed",
 			// The installation's heap wins, and gets two cores. Each pool follows its own process's request.
 			fmt.Sprintf("small job: 1 executor of 2 cores; pools of [%d, %d] MiB", poolMiB(1024), poolMiB(2048)),
 			"barrier: 3 tasks",
