@@ -290,6 +290,17 @@ type Job struct {
 // IsDriver reports whether the job is a cluster-mode driver. Any other job is an application.
 func (j *Job) IsDriver() bool { return j.Spec.IsDriver() }
 
+// IsSparkApp reports whether the job is a Spark application, in any deploy mode.
+func (j *Job) IsSparkApp() bool { return j.Spec.Kind == KindSpark }
+
+// IsNotebook reports whether the job is a Spark Connect server, or the application of one.
+func (j *Job) IsNotebook() bool {
+	if j.Spec.Spark != nil {
+		return j.Spec.Spark.ConnectPort > 0
+	}
+	return j.Connect
+}
+
 // Stopped reports whether the job has terminated or is being killed. It then gets no further process.
 func (j *Job) Stopped() bool { return j.State.Terminal() || j.Killing }
 

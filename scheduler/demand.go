@@ -33,7 +33,7 @@ type request struct {
 	profile          model.Profile
 	require          map[string]string
 	processes, cores int
-	hasExecutors     bool // and not only drivers
+	executors        []model.Amount // the smallest sizes of those that are not drivers
 }
 
 // demandByQueue returns the users of each queue, with what their running and waiting jobs ask for. Processes count
@@ -62,8 +62,8 @@ func demandByQueue(v View) map[string][]*party {
 		if fit.processes < min(key.gang, req.processes) {
 			continue
 		}
-		if req.hasExecutors && min(req.processes, fit.processes) > 0 {
-			user.executors = append(user.executors, req.profile.Amount(minCores))
+		if min(req.processes, fit.processes) > 0 {
+			user.executors = append(user.executors, req.executors...)
 		}
 		wanted := model.Amount{Cores: min(req.cores, fit.cores)}
 		wanted = wanted.Plus(min(req.processes, fit.processes), req.profile.Amount(0))
@@ -85,31 +85,54 @@ func requestsOf(v View, workers []*model.Worker) map[requestKey]*request {
 	for _, w := range workers {
 		mostCores = max(mostCores, w.Offer.Cores)
 	}
-	add := func(j *model.Job) bool {
-		for id, p := range j.Profiles {
-			processes := targetOf(j, id)
-			if p.Cores == 0 { // such an executor takes a whole worker
-				processes = min(processes, len(workers))
-			}
-			cores := processes * cmp.Or(p.Cores, mostCores)
-			if limit := model.CoresLimit(j, settings); limit > 0 && cores > limit {
-				cores, processes = limit, min(processes, limit/max(p.Cores, 1))
-			}
-			key := requestKey{j.Tenant(), sizeOf(p, j.Spec.Require), j.Spec.MinExecutors}
-			key.size.cores = p.Cores
-			if requests[key] == nil {
-				requests[key] = &request{profile: p, require: j.Spec.Require}
-			}
-			requests[key].processes += processes
-			requests[key].cores += cores
-			requests[key].hasExecutors = requests[key].hasExecutors || !j.IsDriver()
+	add := func(j *model.Job, p model.Profile, processes int) *request {
+		p, parts := demandUnit(p)
+		processes *= parts
+		if p.Cores == 0 { // such an executor takes a whole worker
+			processes = min(processes, len(workers))
+		}
+		cores := processes * cmp.Or(p.Cores, mostCores)
+		if limit := model.CoresLimit(j, settings); limit > 0 && cores > limit {
+			cores, processes = limit, min(processes, limit/max(p.Cores, 1))
+		}
+		key := requestKey{j.Tenant(), sizeOf(p, j.Spec.Require), j.Spec.MinExecutors}
+		key.size.cores = p.Cores
+		if requests[key] == nil {
+			requests[key] = &request{profile: p, require: j.Spec.Require}
+		}
+		requests[key].processes += processes
+		requests[key].cores += cores
+		return requests[key]
+	}
+	hasApp := make(map[model.JobID]bool)
+	v.ActiveApps(func(app *model.Job) bool {
+		hasApp[app.Spec.Driver] = true
+		for id, p := range app.Profiles {
+			req := add(app, p, targetOf(app, id))
+			req.executors = append(req.executors, p.Amount(p.FewestCores()))
+		}
+		return true
+	})
+	addDriver := func(d *model.Job) bool {
+		add(d, d.Spec.Profile, targetOf(d, model.ProfileDefault))
+		if NeedsAdmission(&settings, d) && !hasApp[d.ID] { // it will ask for at least this
+			add(d, model.Profile{Cores: 1, MemoryMiB: firstCore(d).MemoryMiB}, targetOf(d, model.ProfileDefault))
 		}
 		return true
 	}
-	v.ActiveApps(add)
-	v.WaitingDrivers(add)
-	v.HoldingDrivers(add)
+	v.WaitingDrivers(addDriver)
+	v.HoldingDrivers(addDriver)
 	return requests
+}
+
+// demandUnit returns the fixed size in which a profile's demand is counted, and how many of those make one executor.
+// An elastic executor of 4 cores counts as four of 1 core, because it can use any core that is left on a worker.
+func demandUnit(p model.Profile) (unit model.Profile, parts int) {
+	if !p.Elastic() || p.FixedHeap {
+		return p.WithCores(p.Cores), 1
+	}
+	parts = p.Cores / p.MinCores
+	return model.Profile{Cores: p.MinCores, MemoryMiB: p.MemoryMiB / int64(parts)}, parts
 }
 
 // targetOf returns how many processes of a profile a job wants to run. Unlike model.Wanted, it does not drop while a

@@ -20,6 +20,7 @@ type driverQueue struct {
 	mark   uint64      // generation, incremented by each full read
 	// byTenant is like queue.byTenant.
 	byTenant bool
+	fair     bool // the policy is model.PolicyFair
 }
 
 // driverClaim is the queue entry of a waiting driver.
@@ -33,6 +34,7 @@ type driverClaim struct {
 type driverSize struct {
 	driver, executor processSize
 	spark            bool
+	first            bool // see driverBucket
 	tenant           model.Tenant
 }
 
@@ -52,12 +54,14 @@ func sizeOf(p model.Profile, require map[string]string) processSize {
 // its position.
 type driverBucket struct {
 	waiting []*model.Job
-	pos     int // next driver to place in this pass
+	pos     int  // next driver to place in this pass
+	first   bool // it holds a notebook, which goes ahead of its owner's other drivers under model.PolicyFair
 }
 
-func newDriverQueue(byTenant bool) *driverQueue {
+func newDriverQueue(byTenant, fair bool) *driverQueue {
 	return &driverQueue{
-		claims: make(map[model.JobID]*driverClaim), sizes: make(map[driverSize]*driverBucket), byTenant: byTenant,
+		claims: make(map[model.JobID]*driverClaim), sizes: make(map[driverSize]*driverBucket),
+		byTenant: byTenant, fair: fair,
 	}
 }
 
@@ -76,15 +80,16 @@ func (q *driverQueue) set(d *model.Job) {
 	}
 	size := driverSize{
 		driver:   sizeOf(d.Spec.Profile, d.Spec.Require),
-		executor: sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire),
+		executor: sizeOf(d.Spec.ExecutorProfile.Smallest(), d.Spec.ExecutorRequire),
 		spark:    d.Spec.SparkSubmit,
+		first:    q.fair && d.IsNotebook(),
 	}
 	if q.byTenant {
 		size.tenant = d.Tenant()
 	}
 	l := q.sizes[size]
 	if l == nil {
-		l = &driverBucket{}
+		l = &driverBucket{first: size.first}
 		q.sizes[size] = l
 	}
 	i, _ := l.find(d)
@@ -160,7 +165,12 @@ type driverOrder []*driverBucket
 
 func (o driverOrder) Len() int { return len(o) }
 
-func (o driverOrder) Less(i, j int) bool { return compareDrivers(o[i].front(), o[j].front()) < 0 }
+func (o driverOrder) Less(i, j int) bool {
+	if o[i].first != o[j].first {
+		return o[i].first
+	}
+	return compareDrivers(o[i].front(), o[j].front()) < 0
+}
 
 func (o driverOrder) Swap(i, j int) { o[i], o[j] = o[j], o[i] }
 
@@ -194,8 +204,9 @@ type driverPass struct {
 	after  model.WorkerID // of the latest placement
 	// count and cores are what max_drivers and driver_share still allow.
 	count, cores int
-	// room is built only if a Spark driver fits, because that visits all workers and placed drivers.
-	room *Headroom
+	// These are built only if a Spark driver fits, because that visits all workers and placed drivers.
+	room      *Headroom
+	admission *Admission
 }
 
 func (ps *pass) beginDrivers() {
@@ -252,6 +263,9 @@ func (ps *pass) workerFor(d *model.Job) (at int32, ok bool) {
 	if !ok || !needsHeadroom {
 		return at, ok
 	}
+	if NeedsAdmission(s, d) && !ps.admits(d) {
+		return 0, false
+	}
 	if state.room == nil {
 		state.room = p.headroom(ps.view, ps.ix.drivers, state.placed)
 	}
@@ -261,6 +275,17 @@ func (ps *pass) workerFor(d *model.Job) (at int32, ok bool) {
 		return p.firstFit(&prof, d.Spec.Require, from, barred, ps.opt.WorkerBlocked)
 	}
 	return at, !all
+}
+
+func (ps *pass) admits(d *model.Job) bool {
+	state := &ps.drivers
+	if state.admission == nil {
+		state.admission = NewAdmission(ps.view, ps.opt.Levels)
+		for _, p := range state.placed {
+			state.admission.Add(ps.ix.drivers.claims[p.Job].driver)
+		}
+	}
+	return state.admission.Admits(d)
 }
 
 // placeDriver charges a driver to a slot on which it fits, and records its placement.
@@ -274,6 +299,9 @@ func (ps *pass) placeDriver(d *model.Job, at int32) {
 	}
 	if state.room != nil {
 		state.room.Add(&d.Spec, w.ID)
+	}
+	if state.admission != nil {
+		state.admission.Add(d)
 	}
 	state.after = w.ID
 	state.count--

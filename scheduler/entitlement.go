@@ -15,8 +15,9 @@ import (
 // A Level omits the named resources that suffice, so that idle GPUs count against nobody. It ignores the queue's own
 // limit, which must not weaken the queue's claims below that limit.
 type Level struct {
-	Queue model.Amount // the same per weight for all queues of one priority
-	User  model.Amount // the same for all users of the queue
+	Queue model.Amount          // the same per weight for all queues of one priority
+	User  model.Amount          // the same for all users of the queue
+	Spark map[string]SparkLevel // by user
 }
 
 // Levels has the Level of each queue, by name.
@@ -51,17 +52,20 @@ type Division struct {
 	Entitlements map[model.Scope]model.Amount
 	// Crowded has the tenants for which any one executor reaches the level, as in a queue with many users.
 	Crowded map[model.Tenant]bool
+	// Guaranteed has the Spark applications for which their user's level has an executor. Ratios never take the last
+	// executor of such an application. A crowded tenant has none.
+	Guaranteed map[model.JobID]bool
 }
 
-// Divide divides each resource by priority, then between queues by weight, and then equally between a queue's users.
-// It rounds down. It takes O(jobs log jobs + workers), plus at most maxFitChecks.
+// Divide divides each resource by priority, then between queues by weight, then equally between a queue's users, and
+// then between a user's Spark jobs. It rounds down. It takes O(jobs log jobs + workers), plus at most maxFitChecks.
 func Divide(v View) Division {
 	settings, offered := v.Settings(), v.Offered()
 	byPriority := make(map[int][]*party)
 	users := demandByQueue(v)
 	for _, name := range settings.QueueNames() {
 		conf := settings.Queue(name)
-		q := &party{name: name, weight: int64(conf.Weight), members: users[name]}
+		q := &party{name: name, weight: int64(conf.Weight), members: users[name], limit: conf.Limit()}
 		for _, user := range q.members {
 			q.demand = q.demand.Plus(1, user.demand)
 		}
@@ -75,30 +79,55 @@ func Divide(v View) Division {
 			left = r.divide(left, byPriority[priority])
 		}
 	}
-	out := Division{Levels: Levels{}, Entitlements: map[model.Scope]model.Amount{}, Crowded: map[model.Tenant]bool{}}
+	out := Division{
+		Levels: Levels{}, Entitlements: map[model.Scope]model.Amount{},
+		Crowded: map[model.Tenant]bool{}, Guaranteed: map[model.JobID]bool{},
+	}
+	spark := sparkJobsByTenant(v)
 	for _, queues := range byPriority {
 		for _, q := range queues {
-			belowLevel := func(size model.Amount) bool { return Ratio(size, q.level.User).Compare(AtLevel()) < 0 }
-			out.Levels[q.name] = q.level
-			out.Entitlements[model.QueueScope(q.name)] = q.entitlement
-			for _, user := range q.members {
-				tenant := model.Tenant{Queue: q.name, User: user.name}
-				out.Entitlements[model.MemberScope(tenant)] = user.entitlement
-				out.Crowded[tenant] = len(user.executors) > 0 && !slices.ContainsFunc(user.executors, belowLevel)
-			}
+			out.addQueue(q, spark, settings)
 		}
 	}
 	return out
 }
 
-// party is a queue, or a user in a queue.
+// addQueue records the results for a queue whose levels are set, and divides each user's part between Spark jobs.
+func (d *Division) addQueue(q *party, spark map[model.Tenant]sparkJobs, settings model.Settings) {
+	belowLevel := func(size model.Amount) bool { return Ratio(size, q.level.User).Compare(AtLevel()) < 0 }
+	q.level.Spark = make(map[string]SparkLevel, len(q.members))
+	d.Levels[q.name] = q.level
+	d.Entitlements[model.QueueScope(q.name)] = q.entitlement
+	for _, user := range q.members {
+		tenant := model.Tenant{Queue: q.name, User: user.name}
+		d.Entitlements[model.MemberScope(tenant)] = user.entitlement
+		d.Crowded[tenant] = len(user.executors) > 0 && !slices.ContainsFunc(user.executors, belowLevel)
+
+		part := q.userPart
+		mostCores, mostMiB := settings.UserLimit(user.name).Left(model.Amount{})
+		part.Cores, part.MemoryMiB = min(part.Cores, mostCores), min(part.MemoryMiB, mostMiB)
+		q.level.Spark[user.name] = spark[tenant].divide(part, settings)
+		if d.Crowded[tenant] {
+			continue
+		}
+		for _, id := range spark[tenant].guaranteed(part) {
+			d.Guaranteed[id] = true
+		}
+	}
+}
+
+// party is a queue, a user in a queue, or a Spark job.
 type party struct {
 	name                string
 	weight              int64
 	demand, entitlement model.Amount
 	executors           []model.Amount // the sizes of a user's executors
 	members             []*party       // of a queue
-	level               Level          // of a queue
+
+	// These are for a queue. userPart is level.User, but within the queue's limit.
+	level    Level
+	limit    model.Limit
+	userPart model.Amount
 }
 
 // resource selects a part of a model.Amount: a named resource, or else memory, or else cores.
@@ -151,6 +180,8 @@ func (r resource) divide(capacity int64, queues []*party) (left int64) {
 		if counts {
 			r.set(&q.level.Queue, max(level, 1))
 			r.set(&q.level.User, max(r.fillEqually(level, q.members), 1))
+			limit := cmp.Or(r.of(model.Amount{Cores: q.limit.Cores, MemoryMiB: q.limit.MemoryMiB}), level)
+			r.set(&q.userPart, max(r.fillEqually(min(level, limit), q.members), 1))
 		}
 		r.set(&q.entitlement, min(level, r.of(q.demand)))
 		most := r.fillEqually(r.of(q.entitlement), q.members)
@@ -180,7 +211,7 @@ func (r resource) fill(capacity int64, parties []*party) (rest, weights int64) {
 	return capacity, max(weights, 1)
 }
 
-// fillEqually returns the level of users, whose weights are 1.
+// fillEqually returns the level of users or jobs, whose weights are 1.
 func (r resource) fillEqually(capacity int64, users []*party) int64 {
 	rest, n := r.fill(capacity, users)
 	return rest / n

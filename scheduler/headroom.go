@@ -77,11 +77,10 @@ func (h *Headroom) roomOf(spec *model.JobSpec) *room {
 	if spec.ExecutorProfile.MemoryMiB == 0 {
 		return nil
 	}
-	size := sizeOf(spec.ExecutorProfile, spec.ExecutorRequire)
+	size := sizeOf(spec.ExecutorProfile.Smallest(), spec.ExecutorRequire)
 	r := h.rooms[size]
 	if r == nil {
-		r = &room{profile: spec.ExecutorProfile, require: spec.ExecutorRequire}
-		r.profile.Cores = size.cores
+		r = &room{profile: spec.ExecutorProfile.Smallest(), require: spec.ExecutorRequire}
 		h.rooms[size] = r
 	}
 	return r

@@ -79,7 +79,7 @@ func (ix *Index) readAll(v View, settings model.Settings) {
 	if ix.queue == nil {
 		ix.queue = newQueue(settings)
 		ix.queue.byTenant = ix.queue.byTenant || ix.excluding
-		ix.drivers = newDriverQueue(ix.queue.byTenant)
+		ix.drivers = newDriverQueue(ix.queue.byTenant, settings.Policy == model.PolicyFair)
 	}
 	ix.drivers.readAll(v)
 	ix.queue.mark++

@@ -98,7 +98,7 @@ func (ps *pass) due(g *group) int {
 // reorder moves the group that was just served to its new position, or removes it if it is done.
 func (ps *pass) reorder(g *group) {
 	ps.measure(g)
-	if len(g.order)+len(g.drivers) == 0 {
+	if len(g.order)+len(g.sharing)+len(g.drivers) == 0 {
 		heap.Pop(&g.lane.groups)
 	} else {
 		heap.Fix(&g.lane.groups, 0)

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"math"
+	"sort"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -53,22 +54,68 @@ func (ps *pass) exhausted() bool { return ps.ix.pool.Len() == 0 }
 
 // serveHead serves the group's next waiter, and advances past it if it is done.
 func (ps *pass) serveHead(g *group, shared bool) (did outcome) {
-	switch w := g.head(); {
+	w := g.head()
+	shared = shared || len(g.sharing) > 1
+	switch {
 	case ps.skipped(w.claim):
 		did = served
+	case len(g.sharing) == 0 && g.order[0].size.spark:
+		// Gathering visits all of the user's waiting Spark jobs, so it is done only if something can be placed.
+		if _, _, did = ps.assignLargest(w, 1, 0); did == servedOne {
+			g.gatherSparkJobs()
+			return did
+		}
+	case w.claim.app.Profiles[w.profile].Elastic():
+		did = ps.serveElastic(w, shared)
 	case shared || len(g.plan.shares) > 0 || ps.gangNeeds(w) > 0:
 		did = ps.turn(g, w)
 	default:
 		did = ps.serve(w)
 	}
-	switch did {
-	case servedBucket:
-		g.drop() // free capacity only shrinks during a pass
-	case served:
-		g.skip()
-	case servedOne, passOver:
-	}
+	g.advance(did)
 	return did
+}
+
+// serveElastic places executors of the largest size that fits. While others wait too, it places only one, and no
+// larger than the application's level allows. Smaller ones follow in later calls.
+func (ps *pass) serveElastic(w waiter, shared bool) outcome {
+	executors, mostCores := math.MaxInt32, math.MaxInt
+	if ps.opt.MaxPlacements > 0 {
+		executors = ps.opt.MaxPlacements - len(ps.placed)
+	}
+	if executors <= 0 {
+		return passOver
+	}
+	if shared {
+		executors, mostCores = 1, ps.opt.Levels.CoresBelowLevel(w.claim.app, w.claim.cores)
+	}
+	d, shares, did := ps.assignLargest(w, executors, mostCores)
+	ps.placeShares(w, &d, shares)
+	return did
+}
+
+// assignLargest selects workers for up to so many executors, all of the largest size that fits somewhere. It exceeds
+// mostCores only for the smallest size. did is servedOne if there are shares.
+func (ps *pass) assignLargest(w waiter, executors, mostCores int) (d Demand, shares []share, did outcome) {
+	profile := w.claim.app.Profiles[w.profile]
+	try := func(cores int) bool {
+		var allowed bool
+		shares = nil
+		d, did, allowed = ps.demand(w, profile.WithCores(cores))
+		if allowed {
+			d.Wanted = min(d.Wanted, d.Live+executors)
+			shares, did = ps.assign(&d, w, math.MaxInt, 0)
+		}
+		return len(shares) > 0
+	}
+	step := profile.FewestCores()
+	if !try(step) {
+		return d, nil, did
+	}
+	sizes := profile.CoresWithin(mostCores) / step
+	fitting := sort.Search(sizes, func(i int) bool { return !try((i + 1) * step) })
+	try(max(fitting, 1) * step)
+	return d, shares, servedOne
 }
 
 // outcome is the result of serving a waiter.
@@ -77,7 +124,7 @@ type outcome int
 const (
 	served       outcome = iota // the waiter is done for this pass
 	servedBucket                // the waiter's whole bucket is done for this pass
-	servedOne                   // the waiter got one executor or gang and may be served again
+	servedOne                   // the waiter got a part of its demand and may be served again
 	passOver
 )
 
@@ -98,7 +145,7 @@ func (ps *pass) skipped(c *claim) bool {
 
 // serve places as much of a waiter's demand as fits.
 func (ps *pass) serve(w waiter) outcome {
-	d, did, ok := ps.demand(w)
+	d, did, ok := ps.demand(w, w.claim.app.Profiles[w.profile])
 	if !ok {
 		return did
 	}
@@ -115,21 +162,28 @@ func (ps *pass) serve(w waiter) outcome {
 	if exceedsPlan && len(ps.placed) > 0 {
 		return passOver // the next pass places this profile whole
 	}
-	ps.ix.jobs = append(ps.ix.jobs, w.claim.app.ID)
-	for _, s := range shares {
-		share := ps.ix.pool.share(&d, s)
-		for range share.Executors {
-			if !ps.place(w, &d, &share, 0) {
-				break // unreachable: assign applies the same fit check
-			}
-		}
-		ps.ix.pool.reindex(share.at)
-	}
+	ps.placeShares(w, &d, shares)
 	atLimit := now.cut || len(ps.placed) >= ps.opt.MaxPlacements
 	if ps.opt.MaxPlacements > 0 && atLimit {
 		return passOver
 	}
 	return served
+}
+
+// placeShares places all executors of an assignment.
+func (ps *pass) placeShares(w waiter, d *Demand, shares []share) {
+	if len(shares) > 0 {
+		ps.ix.jobs = append(ps.ix.jobs, w.claim.app.ID)
+	}
+	for _, s := range shares {
+		share := ps.ix.pool.share(d, s)
+		for range share.Executors {
+			if !ps.place(w, d, &share, 0) {
+				break // unreachable: assign applies the same fit check
+			}
+		}
+		ps.ix.pool.reindex(share.at)
+	}
 }
 
 // turn places one executor for a waiter, or the rest of its gang. The first turn computes a full
@@ -144,7 +198,7 @@ func (ps *pass) turn(g *group, w waiter) outcome {
 			return servedOne
 		}
 	}
-	d, did, ok := ps.demand(w)
+	d, did, ok := ps.demand(w, w.claim.app.Profiles[w.profile])
 	if !ok {
 		return did
 	}
@@ -154,6 +208,9 @@ func (ps *pass) turn(g *group, w waiter) outcome {
 		if due := ps.due(g); due > 0 {
 			d.CoresLeft = min(d.CoresLeft, due)
 		}
+	}
+	if len(g.sharing) > 1 { // another job is next, which would discard a longer plan
+		d.Wanted = min(d.Wanted, d.Live+max(need, 1))
 	}
 	shares, did := ps.assign(&d, w, math.MaxInt, need)
 	if len(shares) == 0 {
@@ -220,6 +277,7 @@ func (ps *pass) assignOutside(d *Demand, w waiter, room int) (shares []share, fi
 		return ps.ix.pool.assign(d, room, nil, ps.opt.WorkerBlocked)
 	}
 	key := refusal{w.claim.want(w.profile).bucket.size, IDOf(excluded)}
+	key.size.cores, key.size.memoryMiB = d.Profile.Cores, d.Profile.MemoryMiB // an elastic profile has several sizes
 	if ps.refused[key] {
 		ps.ix.pool.now.reset(d, room)
 		return nil, true
@@ -234,13 +292,13 @@ func (ps *pass) assignOutside(d *Demand, w waiter, room int) (shares []share, fi
 	return shares, fits
 }
 
-// demand returns the waiter's current demand. If a limit or the target allows no more executors, it
-// returns false and the outcome.
-func (ps *pass) demand(w waiter) (d Demand, did outcome, ok bool) {
+// demand returns the waiter's current demand for executors of one size. If a limit or the target allows no
+// more of them, it returns false and the outcome.
+func (ps *pass) demand(w waiter, size model.Profile) (d Demand, did outcome, ok bool) {
 	c := w.claim
 	cores, memoryMiB := c.scopes.left()
 	d = Demand{
-		Profile: c.app.Profiles[w.profile], CoresLeft: min(c.left, cores), SpreadOut: ps.ix.settings.SpreadOutApps,
+		Profile: size, CoresLeft: min(c.left, cores), SpreadOut: ps.ix.settings.SpreadOutApps,
 		Require: c.app.Spec.Require, Prefer: c.app.Spec.Prefer,
 	}
 	if len(d.Prefer) == 0 {
@@ -248,6 +306,9 @@ func (ps *pass) demand(w waiter) (d Demand, did outcome, ok bool) {
 	}
 	if t := c.want(w.profile); t != nil {
 		d.Live, d.Wanted = t.live, t.wanted
+		if c.app.Profiles[w.profile].Elastic() {
+			d.Wanted = min(t.live+t.unmetCores/size.Cores, model.MaxExecutors)
+		}
 	}
 	switch {
 	case cores < d.step(), memoryMiB < d.Profile.MemoryMiB:

@@ -31,6 +31,7 @@ type claim struct {
 	app       *model.Job
 	wants     []want // by ascending profile
 	left      int    // cores that it may still get; math.MaxInt = no limit
+	cores     int    // of its live executors and holds
 	inBackoff bool   // in backoff, and therefore in no bucket
 	// skipped, excluded and scopes are valid in pass number asked; see pass.skipped.
 	asked    uint64
@@ -55,13 +56,17 @@ func (c *claim) took(profile, cores int) {
 	if c.left != math.MaxInt {
 		c.left -= cores
 	}
-	c.want(profile).live++
+	c.cores += cores
+	w := c.want(profile)
+	w.live++
+	w.unmetCores -= cores
 }
 
 // want is the demand of a profile that is below its target.
 type want struct {
 	profile      int
 	live, wanted int
+	unmetCores   int // see model.UnmetCores; an elastic profile goes by this, and not by wanted
 	bucket       *bucket
 }
 
@@ -72,6 +77,7 @@ type sizeKey struct {
 	resources string
 	require   string // labels
 	tenant    model.Tenant
+	spark     bool   // only under model.PolicyFair; see group.sharing
 	gang      uint64 // application number for a gang, which gets its own bucket
 }
 
@@ -107,6 +113,10 @@ func (q *queue) sizeOf(a *model.Job, profile int, p *model.Profile) sizeKey {
 		cores: p.Cores, memoryMiB: p.MemoryMiB,
 		resources: joined(p.Resources), require: joined(a.Spec.Require),
 	}
+	if p.Elastic() {
+		k.cores, k.memoryMiB = p.MinCores, p.Smallest().MemoryMiB
+	}
+	k.spark = q.byUser && a.IsSparkApp()
 	if q.byTenant {
 		k.tenant = a.Tenant()
 	}
@@ -133,11 +143,14 @@ func joined[V any](m map[string]V) string {
 func (q *queue) wanting(a *model.Job, left int) []want {
 	out := q.now[:0]
 	for id, p := range a.Profiles {
-		if left < max(p.Cores, 1) || model.StartsOnHolds(a, id) {
+		if left < p.FewestCores() || model.StartsOnHolds(a, id) {
 			continue
 		}
 		if live, wanted := a.Live[id]+model.HoldCount(a, id), model.Wanted(a, id); live < wanted {
-			out = append(out, want{profile: id, live: live, wanted: wanted, bucket: q.bucket(a, id, &p)})
+			out = append(out, want{
+				profile: id, live: live, wanted: wanted,
+				unmetCores: model.UnmetCores(a, id), bucket: q.bucket(a, id, &p),
+			})
 		}
 	}
 	if len(out) > 1 {
@@ -168,14 +181,17 @@ func (q *queue) set(a *model.Job, left int, blocked func() bool) {
 		return x.profile == y.profile && x.bucket == y.bucket
 	}) {
 		copy(c.wants, wants) // bucket positions are unchanged
-		c.app, c.left, c.mark = a, left, q.mark
+		c.app, c.left, c.cores, c.mark = a, left, model.CoresWithHolds(a), q.mark
 		return
 	}
 	q.remove(a.ID)
 	if len(wants) == 0 {
 		return
 	}
-	c = &claim{app: a, wants: slices.Clone(wants), left: left, inBackoff: inBackoff, mark: q.mark}
+	c = &claim{
+		app: a, wants: slices.Clone(wants), left: left, cores: model.CoresWithHolds(a),
+		inBackoff: inBackoff, mark: q.mark,
+	}
 	q.claims[a.ID] = c
 	if !inBackoff {
 		q.enter(c)

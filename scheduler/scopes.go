@@ -88,12 +88,12 @@ func (as scopes) leaveRoom(spec *model.JobSpec) bool {
 // be within the limit beside that driver and those that are placed. Otherwise all of them could wait
 // forever. The first driver always passes, since waiting would not help it.
 func LeavesRoom(limit model.Limit, drivers model.Amount, spec *model.JobSpec) bool {
-	executor := spec.ExecutorProfile
+	executor := spec.ExecutorProfile.Smallest()
 	if drivers.Cores == 0 || executor.MemoryMiB == 0 {
 		return true
 	}
 	both := model.Amount{
-		Cores:     spec.Profile.Cores + max(executor.Cores, 1),
+		Cores:     spec.Profile.Cores + executor.Cores,
 		MemoryMiB: spec.Profile.MemoryMiB + executor.MemoryMiB,
 	}
 	return limit.Allows(drivers, both)

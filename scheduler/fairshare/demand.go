@@ -7,7 +7,9 @@ type Demand struct {
 	Claimant model.JobID
 	Tenant   model.Tenant
 	Profile  int
-	// Size is that of one process. Its Cores are 0 if unset: the process then takes what it can get.
+	// Spark is set for a Spark driver or application, which shares with the other Spark jobs of its tenant.
+	Spark bool
+	// Size is that of one process. If it is Resizable, the process takes what it can get.
 	Size model.Profile
 	// Require has the labels that a worker needs.
 	Require map[string]string
@@ -27,7 +29,7 @@ type Demand struct {
 }
 
 // MinCores returns the fewest cores with which one process can start: 1 if its cores are unset.
-func (d *Demand) MinCores() int { return max(d.Size.Cores, 1) }
+func (d *Demand) MinCores() int { return d.Size.FewestCores() }
 
 // MinProcess returns the smallest amount with which one process can start.
 func (d *Demand) MinProcess() model.Amount { return d.Size.Amount(d.MinCores()) }
@@ -55,10 +57,11 @@ func DemandOf(job *model.Job, profile int, settings model.Settings) Demand {
 		Claimant:      job.ID,
 		Tenant:        job.Tenant(),
 		Profile:       profile,
+		Spark:         job.IsSparkApp() || job.Spec.SparkSubmit,
 		Size:          job.Profiles[profile],
 		Require:       job.Spec.Require,
 		MaxProcesses:  model.Unmet(job, profile),
-		MaxTotalCores: model.UnheldCores(job, settings),
+		MaxTotalCores: min(model.UnheldCores(job, settings), model.UnmetCores(job, profile)),
 		GangSize:      1,
 	}
 	gangIncomplete := false

@@ -41,8 +41,11 @@ type Effect struct {
 	earlier     *Effect
 	allocations map[model.Scope]model.Amount    // after the claim
 	rooms       map[model.WorkerID]model.Amount // after the claim
-	liveVictims map[jobProfile]int              // see CountLiveVictims
+	losses      map[jobProfile]loss
 }
+
+// loss is the live processes that a claim takes, and their cores less those of their replacements.
+type loss struct{ processes, cores int }
 
 // Replacement is the hold for the smaller executor that replaces a split victim.
 type Replacement struct {
@@ -83,11 +86,21 @@ func (ef *Effect) Room(worker model.WorkerID) model.Amount {
 
 // CountLiveVictims returns how many live processes with the given profile the claim takes from a job.
 func (ef *Effect) CountLiveVictims(job model.JobID, profile int) int {
-	n, ok := ef.liveVictims[jobProfile{job: job, profile: profile}]
+	return ef.lossOf(jobProfile{job: job, profile: profile}).processes
+}
+
+func (ef *Effect) lossOf(key jobProfile) loss {
+	lost, ok := ef.losses[key]
 	if !ok && ef.earlier != nil {
-		return ef.earlier.CountLiveVictims(job, profile)
+		return ef.earlier.lossOf(key)
 	}
-	return n
+	return lost
+}
+
+// addLoss adds to the loss of the victim's job and profile. The numbers may be negative.
+func (ef *Effect) addLoss(victim *model.Executor, processes, cores int) {
+	lost := ef.lossOf(jobProfileOf(victim))
+	ef.losses[jobProfileOf(victim)] = loss{lost.processes + processes, lost.cores + cores}
 }
 
 // Merge adds ef to the earlier effect that was passed to WeighAfter, and returns that one. Lookups
@@ -98,7 +111,7 @@ func (ef *Effect) Merge() *Effect {
 	}
 	maps.Copy(ef.earlier.allocations, ef.allocations)
 	maps.Copy(ef.earlier.rooms, ef.rooms)
-	maps.Copy(ef.earlier.liveVictims, ef.liveVictims)
+	maps.Copy(ef.earlier.losses, ef.losses)
 	return ef.earlier
 }
 
@@ -129,7 +142,7 @@ func (ef *Effect) chargeProcesses(sign int, processes []*model.Executor) {
 		ef.charge(tenant, process.Worker, sign, process.Amount())
 		if process.State.Live() {
 			// Subtracting a process makes one more victim, hence the opposite sign.
-			ef.liveVictims[jobProfileOf(process)] = ef.CountLiveVictims(process.Job, process.Profile) - sign
+			ef.addLoss(process, -sign, -sign*process.Cores)
 			continue
 		}
 		for _, scope := range tenant.Scopes() {

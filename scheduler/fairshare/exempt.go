@@ -25,10 +25,10 @@ func (tr *Trial) Eligible(d *Demand, process *model.Executor) bool {
 		return queuePreemptible && process.Claimable() && process.Job != d.Claimant
 	case Exempt(job, queue, priority):
 		return false
-	case job.Tenant() != d.Tenant:
+	case job.Tenant() != d.Tenant, d.sharesWith(job):
 		return true
 	}
-	// A tenant preempts its own work only for a reservation. It never does so for a driver, which
+	// A tenant preempts its other work only for a reservation. It never does so for a driver, which
 	// would take the executors that the tenant's running drivers need in order to finish.
 	return d.LendsTo(process) && !model.IsDriver(d.Claimant)
 }

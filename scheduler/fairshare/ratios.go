@@ -59,6 +59,8 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 		return d.CannotRun && gained.isMinClaim
 	case tr.priority(d.Tenant) > tr.priority(tenant):
 		return true
+	case d.sharesWith(job):
+		return ef.ownJobYields(d, gained, victim)
 	}
 	kept := ef.allocatedAndStaying(scope)
 	keptCores := kept.Cores - tr.AllocatedToDrivers(scope).Cores
@@ -66,6 +68,9 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	largerBatch := job.Batch != nil && victim.Cores > gained.amount.Cores // as for largeBatch
 	if protection == lastExecutor && !largerBatch {
 		return tr.queuesAllow(d.Tenant, gained, tenant, ef.allocatedAndStaying(model.QueueScope(tenant.Queue)))
+	}
+	if job.IsSparkApp() && ef.keptCores(job) == 0 && !ef.lastExecutorYields(d, gained, job) {
+		return false
 	}
 	return protection == Unprotected && tr.ratiosAllow(d.Tenant, gained, tenant, kept)
 }

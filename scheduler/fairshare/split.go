@@ -5,13 +5,12 @@ import "github.com/hearthd/hearth/model"
 // Splits reports whether a preempted executor of the profile is replaced by a smaller one, on the
 // cores that the claimant does not need.
 //
-// That applies to executors with unset cores. One of them may fill a worker, which two users could
-// then never share. If Ann's executor has all 8 cores and Ben claims 2, it is stopped, and Ann gets a
+// That applies to executors whose cores are unset or elastic. One of them may fill a worker, which two
+// jobs could then never share. If Ann's executor has all 8 cores and Ben claims 2, it is stopped, and Ann gets a
 // hold for a new one with 6. A batch job or singleton is not split, because it may not be given a
 // replacement until the old process has exited. Nor is a driver, whose cores are always set.
 func Splits(job *model.Job, profile int) bool {
-	coresUnset := job.Profiles[profile].Cores == 0
-	return coresUnset && job.Batch == nil && !job.Spec.Disconnect.Singleton()
+	return job.Profiles[profile].Resizable() && job.Batch == nil && !job.Spec.Disconnect.Singleton()
 }
 
 // replaceSplitVictims sets Replacements, and charges each to its tenant. A victim gets one if it may be
@@ -32,7 +31,8 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 		// unmetBefore is negative if the application runs more executors than it wants.
 		unmetBefore := model.Unmet(job, victim.Profile)
 		unmetAfter := unmetBefore + ef.CountLiveVictims(victim.Job, victim.Profile)
-		if replaced[jobProfileOf(victim)] >= unmetAfter {
+		elastic := job.Profiles[victim.Profile].Elastic() // replacementSize then compares cores instead
+		if !elastic && replaced[jobProfileOf(victim)] >= unmetAfter {
 			continue
 		}
 		if job.Quarantined || ef.trial.state.Excluded(job)[victim.Worker] {
@@ -44,6 +44,7 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 		}
 		replaced[jobProfileOf(victim)]++
 		ef.charge(job.Tenant(), victim.Worker, add, size)
+		ef.addLoss(victim, 0, -size.Cores)
 		hold := model.Hold{
 			Profile:     victim.Profile,
 			Worker:      victim.Worker,
@@ -55,11 +56,20 @@ func (ef *Effect) replaceSplitVictims(victims []*model.Executor) {
 }
 
 // replacementSize returns the largest executor with fewer cores than the victim that fits on its worker
-// after the claim, and within its tenant's limits. Only the cores shrink: if the claimant needs the
-// victim's memory, nothing fits.
+// after the claim, and within its tenant's limits.
 func (ef *Effect) replacementSize(job *model.Job, victim *model.Executor) (size model.Amount, fits bool) {
 	allowedCores, allowedMiB := ef.leftUnderLimits(job.Tenant())
-	room := ef.Room(victim.Worker)
-	size = job.Profiles[victim.Profile].Amount(min(victim.Cores-1, allowedCores, room.Cores))
-	return size, size.Cores >= 1 && size.MemoryMiB <= allowedMiB && room.Covers(size)
+	room, profile := ef.Room(victim.Worker), job.Profiles[victim.Profile]
+	most := min(victim.Cores-1, allowedCores, room.Cores)
+	if profile.Elastic() { // model.Wanted lets the job exceed its target by less than a full executor
+		unmetAfter := model.UnmetCores(job, victim.Profile) + ef.lossOf(jobProfileOf(victim)).cores
+		most = min(most, unmetAfter+profile.Cores-1)
+	}
+	for cores := profile.CoresWithin(most); cores > 0; cores -= profile.FewestCores() {
+		size = profile.Amount(cores)
+		if size.MemoryMiB <= allowedMiB && room.Covers(size) {
+			return size, true
+		}
+	}
+	return model.Amount{}, false
 }

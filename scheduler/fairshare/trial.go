@@ -175,6 +175,7 @@ func (tr *Trial) recordVictim(victim *model.Executor) {
 	app.CoresLeaving += victim.Cores // they no longer count against the application's core limit
 	if victim.State.Live() {
 		app.Live[victim.Profile]--
+		app.LiveCores -= victim.Cores
 		app.Stopping++
 	}
 }

@@ -30,7 +30,7 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 		earlier:     earlier,
 		allocations: make(map[model.Scope]model.Amount),
 		rooms:       make(map[model.WorkerID]model.Amount),
-		liveVictims: make(map[jobProfile]int),
+		losses:      make(map[jobProfile]loss),
 	}
 	for _, hold := range holds {
 		ef.charge(d.Tenant, hold.Worker, add, d.Size.Amount(hold.Cores))

@@ -62,6 +62,10 @@ func (s *Search) cost(req *request, d draft) (sum int64) {
 		case req.ReservedTick > 0:
 			seconds := 1 + (s.v.Tick()-victim.PlacedTick)/1000
 			sum += int64(victim.Cores) * seconds
+		case s.trial.Job(victim.Job).Profiles[victim.Profile].Elastic():
+			// Its replacement gets the rest. Otherwise the smallest executors would always go first, which
+			// belong to the jobs that have least.
+			sum += int64(min(victim.Cores, req.MinCores()))
 		default:
 			sum += int64(victim.Cores)
 		}
@@ -94,14 +98,24 @@ type progressKey struct {
 	shape
 	tenant       model.Tenant
 	reservedTick int64
+	cannotRun    bool
+	spark        bool
+	// app is set if the request may preempt other Spark jobs of its tenant, which depends on what it has itself.
+	app model.JobID
 }
 
-func (req *request) progressKey() progressKey {
-	return progressKey{
+func (s *Search) progressKey(req *request) progressKey {
+	key := progressKey{
 		shape:        req.shape(),
 		tenant:       req.Tenant,
 		reservedTick: req.ReservedTick,
+		cannotRun:    req.CannotRun,
+		spark:        req.Spark,
 	}
+	if !model.IsDriver(req.Claimant) && s.mayTakeFromOwnJobs(req) {
+		key.app = req.Claimant
+	}
+	return key
 }
 
 // candidates proposes the workers on which to try one hold of a request.
@@ -126,7 +140,7 @@ func (c *candidates) workers(yield func(model.WorkerID) bool) {
 		return
 	}
 
-	tenants := s.tenantsToPreempt(req.Tenant, req.MinClaim())
+	tenants := s.tenantsToPreempt(req.Tenant, req.MinClaim(), s.mayTakeFromOwnJobs(req))
 	borrowers := s.borrowersOf(req)
 	if len(tenants) == 0 && len(borrowers) == 0 {
 		return

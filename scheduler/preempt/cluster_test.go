@@ -25,23 +25,27 @@ type cluster struct {
 	f       *fsm.FSM
 	entries uint64
 	tick    int64
-	// quick leaves out the checks of the FSM and of the incremental pass, and makes a step last preempt_after.
-	quick bool
+	// quick leaves out the checks of the FSM and of the incremental pass.
+	quick   bool
+	stepMs  int64
+	elastic bool // arrive may submit Spark applications with elastic sizes
 
 	index   *scheduler.Index
 	changes scheduler.Changes
 	planner preempt.Planner
 	wakeAt  int64 // of the next full pass, or 0
 
-	victims int
-	apps    []model.JobID
-	runMs   map[model.JobID]int64 // after which the processes of a job or driver succeed
-	proof   *proof                // if set, it checks every step
+	victims, victimCores int
+	apps                 []model.JobID
+	drivers              []model.JobID
+	runMs                map[model.JobID]int64 // after which the processes of a job or driver succeed
+	proof                *proof                // if set, it checks every step
 }
 
 func newCluster(t testing.TB) *cluster {
 	return &cluster{
-		t: t, rnd: rand.New(rand.NewPCG(1, 1)), f: fsm.New(), tick: 1000, index: scheduler.NewIndex(), runMs: map[model.JobID]int64{},
+		t: t, rnd: rand.New(rand.NewPCG(1, 1)), f: fsm.New(), tick: 1000, stepMs: 1000,
+		index: scheduler.NewIndex(), runMs: map[model.JobID]int64{},
 	}
 }
 
@@ -166,12 +170,9 @@ func (s *cluster) advance(e *model.Executor) *replogv1.ExecutorReport {
 	return nil
 }
 
-// step runs one second of the cluster, and reports whether a claim or a hold was in progress.
+// step runs the cluster for stepMs, and reports whether a claim or a hold was in progress.
 func (s *cluster) step() (active bool) {
-	s.tick += 1000
-	if s.quick {
-		s.tick += 4000
-	}
+	s.tick += s.stepMs
 	for w := range s.v().Workers {
 		var reports []*replogv1.ExecutorReport
 		s.v().WorkerExecutors(w.ID, func(e *model.Executor) bool {

@@ -26,6 +26,11 @@ func (s *Search) exceedsDriverLimits(driver *model.Job) bool {
 	return false
 }
 
+// admits reports whether scheduler.Admission lets a job start, or does not apply to it.
+func (s *Search) admits(job *model.Job) bool {
+	return !scheduler.NeedsAdmission(&s.settings, job) || s.admission.Admits(job)
+}
+
 // limitsLeaveRoomForExecutor reports whether the limits of a Spark driver's queue and user allow one of
 // its executors beside all of their drivers. If Ann is limited to 4 cores and her drivers run on 3, a
 // fourth driver would leave none for an executor, and all four would wait for ever.
@@ -75,6 +80,7 @@ func (s *Search) countAsPlaced(driver *model.Job, worker model.WorkerID) {
 	placed := *driver
 	placed.Worker = worker
 	s.claimedDrivers.list = append(s.claimedDrivers.list, &placed)
+	s.admission.Add(driver)
 	s.claimedDrivers.cores += driver.Spec.Profile.Cores
 	for priority := range s.headrooms {
 		s.addToHeadroom(priority, &placed)

@@ -8,23 +8,35 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// widenHolds enlarges a claim for executors with unset cores, whose holds have one core each. It gives
-// them as many cores as the rules allow on the same workers, because an executor cannot grow later. If
+// widenHolds enlarges a claim for executors with unset or elastic cores, whose holds have the fewest cores.
+// It gives them as many as the rules allow on the same workers, because an executor cannot grow later. If
 // Ann fills a worker of 8 cores, Ben's hold grows from 1 core to 4.
 func (s *Search) widenHolds(req *request, narrow draft) draft {
-	const fewestCores = 2
-	mostCores := min(req.MaxTotalCores/len(narrow.holds), model.MaxCores)
+	mostCores, step := req.MaxTotalCores/len(narrow.holds), req.MinCores()
+	if req.Size.Elastic() {
+		app := s.trial.Job(req.Claimant)
+		mostCores = min(mostCores, s.trial.Levels.CoresBelowLevel(app, model.CoresWithHolds(app)))
+		// It can get the other cores on any worker. A job that fell below its level here would only claim them again.
+		req.spares = func(e *model.Executor) bool { return !slices.Contains(narrow.victims, e) && s.neededForLevel(e) }
+	}
+	widerSizes := req.Size.CoresWithin(mostCores)/step - 1
 	widest := narrow
 	// A binary search for the first size that fails. After a success it tries only larger sizes, so the
 	// last success is the widest.
-	sort.Search(mostCores-fewestCores+1, func(i int) (tooWide bool) {
-		wider, ok := s.claimOnSameWorkers(req, narrow.holds, fewestCores+i)
+	sort.Search(widerSizes, func(i int) (tooWide bool) {
+		wider, ok := s.claimOnSameWorkers(req, narrow.holds, (i+2)*step)
 		if ok {
 			widest = wider
 		}
 		return !ok
 	})
 	return widest
+}
+
+// neededForLevel reports whether a Spark job would be below its level without one of its executors.
+func (s *Search) neededForLevel(e *model.Executor) bool {
+	job := s.trial.Job(e.Job)
+	return job.IsSparkApp() && e.State.Live() && model.CoresWithHolds(job)-e.Cores < s.trial.Levels.OfJob(job)
 }
 
 // claimOnSameWorkers returns a new claim with a hold of the given cores in the place of each old one.

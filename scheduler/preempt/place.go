@@ -45,7 +45,7 @@ func (p *holdPlacer) place(job *model.Job, gangID uint32) (placements []model.Pl
 	// The gang has the default profile, which sorts first.
 	byProfile := func(a, b model.Hold) int { return cmp.Compare(a.Profile, b.Profile) }
 	for _, hold := range slices.SortedStableFunc(slices.Values(job.Holds), byProfile) {
-		size := job.Profiles[hold.Profile]
+		size := job.Profiles[hold.Profile].WithCores(hold.Cores)
 		addresses, fits := p.allocate(hold, size)
 		if !fits {
 			continue

@@ -61,9 +61,27 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 			shields[priority] = append(shields[priority], float64(reservedTick))
 		}
 	}
+	priorityOf := func(j *model.Job) int { return settings.Queue(j.Tenant().Queue).Priority }
+	old, unserved, jobCores, lastAsked := map[int]float64{}, map[int]float64{}, map[int][]float64{}, int64(0)
+	for j := range v.ActiveApps {
+		lastAsked = max(lastAsked, j.SubmittedTick, j.RaisedTick)
+		jobCores[priorityOf(j)] = append(jobCores[priorityOf(j)], -float64(model.CoresWithHolds(j)))
+		if division.Guaranteed[j.ID] && model.CoresWithHolds(j) == 0 {
+			unserved[priorityOf(j)]++
+		}
+	}
+	for _, id := range s.drivers {
+		if d := s.job(id); model.CoresWithHolds(d) == 0 {
+			unserved[priorityOf(d)]++
+		}
+	}
 	for e := range v.HoldingExecutors {
-		if e.State.Live() {
-			add(s.job(e.Job), e.Amount(), e.Shielded, e.ReservedTick)
+		if !e.State.Live() {
+			continue
+		}
+		add(s.job(e.Job), e.Amount(), e.Shielded, e.ReservedTick)
+		if e.PlacedTick < lastAsked {
+			old[priorityOf(s.job(e.Job))]++
 		}
 	}
 	for _, id := range v.Holders() {
@@ -87,11 +105,14 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 	}
 	for _, priority := range slices.Backward(slices.Sorted(maps.Keys(ranks))) {
 		slices.Sort(shields[priority])
-		measure = append(append(measure, shields[priority]...), math.Inf(1))
+		measure = slices.Concat(measure, []float64{old[priority]}, shields[priority], []float64{math.Inf(1), unserved[priority]})
 		slices.SortFunc(ranks[priority], func(a, b [5]float64) int { return slices.Compare(b[:], a[:]) })
 		for _, rank := range ranks[priority] {
 			measure = append(measure, rank[:]...)
 		}
+		slices.Sort(jobCores[priority])
+		slices.Reverse(jobCores[priority])
+		measure = append(measure, jobCores[priority]...)
 	}
 	return measure
 }

@@ -28,6 +28,10 @@ func forSeeds(t *testing.T, count int, fixed []uint64, run func(*cluster)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newCluster(t)
 			s.rnd, s.quick = rand.New(rand.NewPCG(seed, 26)), seed%100 != 0
+			s.elastic = seed%3 != 2
+			if s.quick {
+				s.stepMs = 5000 // preempt_after
+			}
 			run(s)
 		})
 	}
@@ -68,7 +72,7 @@ func (s *cluster) arrive() {
 		d := driverOf(true)
 		d.Queue, d.Profile.Cores, d.Profile.Resources = queue, pickOf(s, 1, 2), size.Resources
 		d.SparkSubmit, d.ExecutorProfile = true, size
-		s.must(fromUser(user, submitJob(d)))
+		s.drivers = append(s.drivers, s.must(fromUser(user, submitJob(d))).Job)
 		return
 	}
 	n := 1 + s.rnd.IntN(10)
@@ -79,6 +83,9 @@ func (s *cluster) arrive() {
 	}
 	if spec.Spark != nil {
 		spec.Spark.Identity, spec.CoresMax = fmt.Sprint(len(s.apps)), pickOf(s, 0, 0, 6)
+		if s.elastic && size.Cores > 1 && size.Resources == nil {
+			spec.Profile.MinCores, spec.Profile.FixedHeap = pickOf(s, 1, 1, size.Cores/2), s.rnd.IntN(4) == 0
+		}
 	} else if k := s.rnd.IntN(6); k == 0 {
 		spec.Disconnect = model.DisconnectSingleton
 	} else if k == 1 {
@@ -158,12 +165,23 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 			continue // it loses nothing
 		}
 		s.victims++
+		s.victimCores += e.Cores
 		borrowed := reserved > 0 && cmp.Or(e.ReservedTick, e.PlacedTick) > reserved
-		if victim == claimant && !borrowed || !isApp && from.Priority == to.Priority || isApp && !whole && model.GangNeeds(a) > 0 {
+		ownSpark := victim == claimant && a.IsSparkApp() && (waiter.IsSparkApp() || waiter.Spec.SparkSubmit)
+		if victim == claimant && !borrowed && !ownSpark || !isApp && from.Priority == to.Priority || isApp && !whole && model.GangNeeds(a) > 0 {
 			s.t.Fatalf("%+v: %s is its own work, a driver or part of a gang", c, ref)
 		}
-		if from.Priority == to.Priority && !borrowed {
+		if from.Priority != to.Priority || borrowed {
+			continue
+		}
+		kept := model.CoresWithHolds(a)
+		if kept == 0 && a.IsSparkApp() && scheduler.Divide(v).Guaranteed[a.ID] {
+			s.t.Fatalf("%+v takes the last executor of %s, which is guaranteed one", c, a.ID)
+		}
+		if !ownSpark {
 			s.checkRatios(c, before.At(s.tick), claimant, victim)
+		} else if model.CoresWithHolds(waiter) > 0 && kept < model.CoresWithHolds(s.job(c.Claimant)) {
+			s.t.Fatalf("%+v leaves %s with fewer cores than the claimant", c, a.ID)
 		}
 	}
 }
@@ -202,7 +220,7 @@ func (s *cluster) checkQuiescent() {
 			if d.MaxProcesses == 0 || d.GangSize > 1 || len(s.planner.Closed) > 0 || !model.HasLabels(s.worker(e.Worker), d.Require) {
 				return true
 			}
-			holds := []model.Hold{{Worker: e.Worker, Cores: max(d.Size.Cores, 1)}}
+			holds := []model.Hold{{Worker: e.Worker, Cores: d.MinCores()}}
 			if f := trial.Weigh(&d, holds, []*model.Executor{e}); f.Problem == "" && len(f.UnneededVictims) == 0 {
 				s.t.Fatalf("%s could still preempt %s", a.ID, e.Ref())
 			}

@@ -20,6 +20,8 @@ type request struct {
 
 	// earlier is the part of a gang's claim that is already chosen.
 	earlier earlierMembers
+	// spares, if set, reports the processes that must not be victims although the rules allow it; see widenHolds.
+	spares func(*model.Executor) bool
 	// limitSearchFailedAtCores is the cores of a hold for which no victims could bring the queue under its
 	// limit, or 0. The limit is the same on every worker, so the search does not try that again.
 	limitSearchFailedAtCores int
@@ -39,7 +41,7 @@ func (s *Search) claimableRequest(job *model.Job, profile int) request {
 	if !job.IsDriver() {
 		return req
 	}
-	if s.exceedsDriverLimits(job) {
+	if s.exceedsDriverLimits(job) || !s.admits(job) {
 		return request{}
 	}
 	if !s.settings.DriverHeadroom || !job.Spec.SparkSubmit {
@@ -73,9 +75,9 @@ type shape struct {
 
 func (req *request) shape() shape {
 	key := shape{
-		cores:     req.Size.Cores,
+		cores:     req.MinCores(),
 		gang:      req.GangSize,
-		memoryMiB: req.Size.MemoryMiB,
+		memoryMiB: req.Size.Smallest().MemoryMiB,
 		isDriver:  model.IsDriver(req.Claimant),
 		barred:    scheduler.IDOf(req.barred),
 	}

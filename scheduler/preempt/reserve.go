@@ -63,7 +63,7 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 // reservation could succeed. It returns false if there is none.
 func (s *Search) reservableRequest(id model.JobID) (*request, bool) {
 	job, ok := findContender(s.v, id)
-	if !ok {
+	if !ok || !s.admits(job) {
 		return nil, false
 	}
 	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {

@@ -16,13 +16,16 @@ type Search struct {
 
 	workers []worker        // the schedulable ones, in ID order
 	tenants []*victimTenant // those with processes that could be victims
-	closed  Closures        // set by Review
+	// largestSparkJob has the cores of each tenant's largest Spark application at the start of the wave.
+	largestSparkJob map[model.Tenant]int
+	closed          Closures // set by Review
 
 	// What the claims of the wave have changed so far.
 	trial          *fairshare.Trial
 	hasClaim       map[model.JobID]bool
 	isVictim       map[*model.Executor]bool
 	claimedDrivers claimedDrivers
+	admission      *scheduler.Admission
 	// withRoom lists the workers that had a core of room at the start, and then the worker of each victim.
 	// It only grows, so a worker may be listed twice or have no room any more.
 	withRoom []model.WorkerID
@@ -35,23 +38,27 @@ type Search struct {
 	fitsIfEmpty map[shape]bool              // see fitsEmptyCluster
 	headrooms   map[int]*scheduler.Headroom // by the priority of the claimant
 	newestFirst []*model.Executor           // all processes; see borrowersOf
+	heights     map[*model.Executor]int     // see heightOf
 	unions      unionCache
 }
 
 // NewSearch prepares a search. It visits every worker, job and process once.
 func NewSearch(v View, opt Options) *Search {
 	s := &Search{
-		v:           v,
-		opt:         opt,
-		settings:    v.Settings(),
-		trial:       fairshare.NewTrial(v),
-		hasClaim:    make(map[model.JobID]bool),
-		isVictim:    make(map[*model.Executor]bool),
-		progress:    make(map[progressKey]*progress),
-		fitsIfEmpty: make(map[shape]bool),
-		headrooms:   make(map[int]*scheduler.Headroom),
-		unions:      make(unionCache),
+		v:               v,
+		opt:             opt,
+		settings:        v.Settings(),
+		trial:           fairshare.NewTrial(v),
+		largestSparkJob: make(map[model.Tenant]int),
+		hasClaim:        make(map[model.JobID]bool),
+		isVictim:        make(map[*model.Executor]bool),
+		progress:        make(map[progressKey]*progress),
+		fitsIfEmpty:     make(map[shape]bool),
+		headrooms:       make(map[int]*scheduler.Headroom),
+		unions:          make(unionCache),
+		heights:         make(map[*model.Executor]int),
 	}
+	s.admission = scheduler.NewAdmission(v, s.trial.Levels)
 	v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
 		s.workers = append(s.workers, worker{Worker: w, capacity: w.Offer.Amount()})
 		if v.Room(w.ID).Cores > 0 {
@@ -104,7 +111,7 @@ func (s *Search) find(req *request) (draft, bool) {
 		return draft{}, false
 	}
 
-	key := req.progressKey()
+	key := s.progressKey(req)
 	prog := s.progress[key]
 	if prog != nil && prog.failed {
 		return draft{}, false
@@ -121,7 +128,7 @@ func (s *Search) find(req *request) (draft, bool) {
 		prog.failed = true
 		return draft{}, false
 	}
-	if req.Size.Cores == 0 {
+	if req.Size.Resizable() {
 		return s.widenHolds(req, smallest), true
 	}
 	return s.addHoldsOnSplitVictim(req, smallest), true

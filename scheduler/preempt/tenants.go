@@ -44,10 +44,13 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 	}
 
 	s.v.ActiveApps(func(app *model.Job) bool {
+		if app.IsSparkApp() {
+			s.largestSparkJob[app.Tenant()] = max(s.largestSparkJob[app.Tenant()], model.CoresWithHolds(app))
+		}
 		for profile := range app.Live {
 			loss := app.Profiles[profile]
 			if fairshare.Splits(app, profile) {
-				loss.MemoryMiB = 0 // its replacement gets the memory back
+				loss = model.Profile{Cores: 1} // its replacement may get the rest back
 			}
 			add(app.ID, app.Tenant(), loss.Cores, loss.MemoryMiB)
 		}
@@ -68,15 +71,26 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 // tenantsToPreempt returns the tenants from which the ratios might let a claimant gain an amount: the
 // lowest priority first, and then the highest ratio. If Ann has 6 cores, Ben 4 and Cy 2, Cy can gain a core
 // from Ann or Ben, in that order. With 4 each the list is empty, so a fair cluster costs no search.
-func (s *Search) tenantsToPreempt(claimant model.Tenant, gain model.Amount) (tenants []*victimTenant) {
+// With withOwn, the list also has the claimant's own tenant.
+func (s *Search) tenantsToPreempt(claimant model.Tenant, gain model.Amount, withOwn bool) (tenants []*victimTenant) {
 	for _, t := range s.tenants {
-		if s.trial.MayTake(claimant, gain, t.tenant, t.smallestLoss) {
+		own := withOwn && t.tenant == claimant
+		if own || s.trial.MayTake(claimant, gain, t.tenant, t.smallestLoss) {
 			t.standing = s.trial.Standing(t.tenant)
 			tenants = append(tenants, t)
 		}
 	}
 	slices.SortStableFunc(tenants, func(a, b *victimTenant) int { return b.standing.Compare(a.standing) })
 	return tenants
+}
+
+// mayTakeFromOwnJobs reports whether the tenant of a request has a Spark job that might have to yield to it.
+func (s *Search) mayTakeFromOwnJobs(req *request) bool {
+	largest := s.largestSparkJob[req.Tenant]
+	if !req.Spark || largest == 0 {
+		return false
+	}
+	return req.CannotRun || largest > model.CoresWithHolds(s.trial.Job(req.Claimant))+req.MinCores()
 }
 
 // processesOf returns the processes of a tenant whose state lets them be victims, best victim first.

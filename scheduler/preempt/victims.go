@@ -59,6 +59,9 @@ func (s *Search) suitableWorker(req *request, id model.WorkerID, cores int) (*mo
 // canBeVictim reports whether a request may try a process as a victim. It must be eligible, and not be the
 // victim of another claim in this wave or of an earlier member of the same gang.
 func (s *Search) canBeVictim(req *request, process *model.Executor) bool {
+	if req.spares != nil && req.spares(process) {
+		return false
+	}
 	return !s.isVictim[process] && !req.earlier.isVictim[process] && s.trial.Eligible(&req.Demand, process)
 }
 
@@ -94,7 +97,7 @@ func (s *Search) possibleVictimsOn(req *request, d draft, id model.WorkerID, roo
 func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*model.Executor) {
 	queue := req.Tenant.Queue
 	sources := [][]*model.Executor{s.trial.Stopping, s.borrowersOf(req)}
-	for _, t := range s.tenantsToPreempt(req.Tenant, req.MinProcess()) {
+	for _, t := range s.tenantsToPreempt(req.Tenant, req.MinProcess(), s.mayTakeFromOwnJobs(req)) {
 		if t.tenant.Queue == queue {
 			sources = append(sources, s.processesOf(t))
 		}
@@ -233,6 +236,26 @@ func (s *Search) lossOf(victim *model.Executor) loss {
 	return oneExecutor
 }
 
+// heightOf returns the cores of a live Spark executor and of the older ones of its job, or 0 for any other process.
+// Taking the highest first shrinks a tenant's jobs evenly, without sorting again after each claim. If one job has
+// three executors of 4 cores and another has two, the heights are 12, 8, 4 and 8, 4.
+func (s *Search) heightOf(process *model.Executor) int {
+	if !process.State.Live() || !s.trial.Job(process.Job).IsSparkApp() {
+		return 0
+	}
+	if s.heights[process] == 0 {
+		cores := 0
+		s.v.ExecutorsOf(process.Job, func(e *model.Executor) bool {
+			if e.State.Live() {
+				cores += e.Cores
+				s.heights[e] = cores
+			}
+			return true
+		})
+	}
+	return s.heights[process]
+}
+
 // sortVictims puts the best victim first. Each comparison breaks the ties of those before it.
 func (s *Search) sortVictims(victims []*model.Executor) {
 	standings := make(map[model.JobID]fairshare.Standing)
@@ -245,6 +268,7 @@ func (s *Search) sortVictims(victims []*model.Executor) {
 		return cmp.Or(
 			cmp.Compare(s.lossOf(a), s.lossOf(b)),
 			standings[b.Job].Compare(standings[a.Job]), // the lowest priority, and then the highest ratio
+			cmp.Compare(s.heightOf(b), s.heightOf(a)),  // the largest Spark job
 			cmp.Compare(b.PlacedTick, a.PlacedTick),    // the newest, which has the least work and data to lose
 			b.Ref().Compare(a.Ref()),                   // the order must be deterministic
 		)

@@ -17,6 +17,9 @@ type wait struct {
 	tenant model.Tenant
 	since  int64 // tick at which the planner first saw it wait
 
+	sparkApp, notebook bool
+	sparkCores         int // of a Spark application's executors and holds
+
 	notBefore    int64 // tick before which recent failures rule out a claim
 	cannotRun    bool  // it has no process, or its gang is incomplete
 	reservedTick int64 // when its reservation began, or 0
@@ -105,18 +108,18 @@ func (p *Planner) observeJob(v View, job *model.Job, settings model.Settings) {
 		// One wait stands for all profiles, so it must not depend on which of them came first.
 		demand.CannotRun = len(job.Live) == 0 || model.GangNeeds(job) > 0
 		demand.ReservedTick = job.ReservedTick
-		p.noteWait(v, job.Number, demand)
+		p.noteWait(v, job, demand)
 		return
 	}
 	p.forgetWait(job.ID)
 }
 
-// noteWait starts the wait of a demand's claimant, or updates it without restarting its time. number is
-// that of the job.
-func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
+// noteWait starts the wait of a job, or updates it without restarting its time.
+func (p *Planner) noteWait(v View, job *model.Job, demand fairshare.Demand) {
 	w := p.waits[demand.Claimant]
 	if w == nil {
-		w = &wait{id: demand.Claimant, number: number, tenant: demand.Tenant, since: v.Tick()}
+		w = &wait{id: demand.Claimant, number: job.Number, tenant: demand.Tenant, since: v.Tick()}
+		w.sparkApp, w.notebook = job.IsSparkApp(), job.IsNotebook()
 		p.waits[w.id] = w
 		p.waitCounts[w.tenant]++
 	}
@@ -124,6 +127,7 @@ func (p *Planner) noteWait(v View, number uint64, demand fairshare.Demand) {
 	w.notBefore = demand.NotBefore
 	w.cannotRun = demand.CannotRun
 	w.reservedTick = demand.ReservedTick
+	w.sparkCores = model.CoresWithHolds(job)
 }
 
 // forgetWait ends the wait of a job, if it has one, and reopens the workers that
@@ -172,7 +176,7 @@ func (p *Planner) dueWaits(v View, settings model.Settings) (due map[model.Tenan
 
 // tenantsThatCouldGain reports for each waiting tenant whether a search is worthwhile. If Ann runs
 // everything on the cluster and wants more, she has nobody to preempt, and no search runs for her. The
-// exception is work of hers that has or may get a reservation.
+// exceptions are work of hers that has or may get a reservation, and a Spark job beside her other jobs.
 func (p *Planner) tenantsThatCouldGain(v View, settings model.Settings) map[model.Tenant]bool {
 	coresInUse := 0
 	for _, queue := range settings.QueueNames() {
@@ -184,7 +188,11 @@ func (p *Planner) tenantsThatCouldGain(v View, settings model.Settings) map[mode
 		couldGain[tenant] = !runsEverything
 	}
 	for _, w := range p.waits {
-		if w.cannotRun || w.reservedTick > 0 {
+		if couldGain[w.tenant] {
+			continue
+		}
+		besideOthers := w.sparkApp && w.sparkCores < coresInUse-v.AllocatedToDrivers(model.MemberScope(w.tenant)).Cores
+		if w.cannotRun || w.reservedTick > 0 || besideOthers {
 			couldGain[w.tenant] = true
 		}
 	}

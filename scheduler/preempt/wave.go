@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
@@ -24,6 +25,8 @@ type backlog struct {
 	tenant   model.Tenant
 	standing fairshare.Standing
 	waits    []*wait
+	// oldestSparkApp is the lowest number of a Spark application in waits.
+	oldestSparkApp uint64
 }
 
 // planWave returns the claims for the waits that are due. It plans one claim at a time, and chooses the
@@ -64,17 +67,55 @@ func (s *Search) backlogsOf(due map[model.Tenant][]*wait) (backlogs []*backlog) 
 		if len(waits) == 0 {
 			continue
 		}
-		slices.SortFunc(waits, func(a, b *wait) int {
-			return cmp.Or(s.compareReservations(a, b), compareWaits(a, b))
-		})
-		hasReservation := waits[0].reservedTick > 0
-		oneCore := model.Amount{Cores: 1}
-		mayGetCore := hasReservation || len(s.withRoom) > 0 || len(s.tenantsToPreempt(tenant, oneCore)) > 0
-		if mayGetCore {
-			backlogs = append(backlogs, &backlog{tenant: tenant, waits: waits})
+		b := &backlog{tenant: tenant, waits: waits, oldestSparkApp: math.MaxUint64}
+		hasReservation := false
+		for _, w := range waits {
+			hasReservation = hasReservation || w.reservedTick > 0
+			if w.sparkApp {
+				b.oldestSparkApp = min(b.oldestSparkApp, w.number)
+			}
+		}
+		victims := s.tenantsToPreempt(tenant, model.Amount{Cores: 1}, s.largestSparkJob[tenant] > 0)
+		if hasReservation || len(s.withRoom) > 0 || len(victims) > 0 {
+			slices.SortFunc(waits, func(x, y *wait) int { return s.compareInBacklog(b, x, y) })
+			backlogs = append(backlogs, b)
 		}
 	}
 	return backlogs
+}
+
+// compareInBacklog orders the waits of one tenant. As in a scheduling pass, its Spark applications all have the place
+// of the oldest, and the one with the fewest cores is first.
+func (s *Search) compareInBacklog(b *backlog, x, y *wait) int {
+	first := cmp.Or(
+		trueFirst(x.notebook && model.IsDriver(x.id), y.notebook && model.IsDriver(y.id)),
+		s.compareReservations(x, y),
+		driversFirst(x.id, y.id),
+		cmp.Compare(b.placeOf(x), b.placeOf(y)),
+	)
+	if first != 0 {
+		return first
+	}
+	xApp, yApp := s.trial.Job(x.id), s.trial.Job(y.id)
+	return cmp.Or(
+		cmp.Compare(model.CoresWithHolds(xApp), model.CoresWithHolds(yApp)),
+		scheduler.CompareSparkJobs(xApp, yApp),
+	)
+}
+
+func (b *backlog) placeOf(w *wait) uint64 {
+	if w.sparkApp {
+		return b.oldestSparkApp
+	}
+	return w.number
+}
+
+// requeueFirst moves the first wait of a backlog, which has just gained cores, to its new position.
+func (s *Search) requeueFirst(b *backlog) {
+	first, rest := b.waits[0], b.waits[1:]
+	ahead, _ := slices.BinarySearchFunc(rest, first, func(x, y *wait) int { return s.compareInBacklog(b, x, y) })
+	copy(b.waits, rest[:ahead])
+	b.waits[ahead] = first
 }
 
 // compareBacklogs orders tenants by who claims next: the highest priority, then the oldest reservation,
@@ -106,6 +147,9 @@ func (s *Search) claimFromBacklog(b *backlog) (model.Claim, bool) {
 	for len(b.waits) > 0 && !s.outOfSteps() {
 		w := b.waits[0]
 		if claim, ok := s.claimFor(w.id); ok {
+			if w.sparkApp {
+				s.requeueFirst(b)
+			}
 			return claim, true
 		}
 		w.searched = true

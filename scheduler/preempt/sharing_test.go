@@ -1,0 +1,317 @@
+package preempt_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
+)
+
+// onePreemptionMs is how long a second user waits for a hold: preempt_after, and a step to notice the wait.
+const onePreemptionMs = 6000
+
+// randomTeam returns 1 to 10 workers of 4 to 64 cores, which are alike or mixed. Small clusters are the hard ones, and
+// the more likely.
+func randomTeam(s *cluster) *team {
+	largest := pickOf(s, 4, 8, 8, 16, 64)
+	cores := slices.Repeat([]int{largest}, 1+s.rnd.IntN(pickOf(s, 3, 10)))
+	if s.rnd.IntN(2) == 0 {
+		for i := range cores {
+			cores[i] = 4 + s.rnd.IntN(largest-3)
+		}
+	}
+	return newTeam(s, pickOf[int64](s, 1536, 2048, 4096, 8192), cores...)
+}
+
+func (tm *team) startAtRandom(users int) *sparkJob {
+	job := longJob(fmt.Sprint("user", tm.rnd.IntN(users)))
+	job.tasks = pickOf(tm.cluster, 1, 8, endless, endless)
+	job.mode = pickOf(tm.cluster, clusterMode, clusterMode, clusterMode, clientMode, notebook)
+	if slices.ContainsFunc(tm.jobs, func(o *sparkJob) bool { return o.user == job.user && o.mode == notebook && job.mode == notebook }) {
+		job.mode = clusterMode
+	}
+	return tm.start(job)
+}
+
+// userTotals is what the jobs of one user hold.
+type userTotals struct {
+	jobs, drivers, executorCores int
+	largest                      int // the cores of the largest job
+	smallestHungry               int // the cores of the smallest job that wants more, or math.MaxInt
+}
+
+func (tm *team) totals() map[string]*userTotals {
+	users := make(map[string]*userTotals)
+	for _, job := range tm.jobs {
+		if users[job.user] == nil {
+			users[job.user] = &userTotals{smallestHungry: math.MaxInt}
+		}
+		u, cores := users[job.user], tm.cores(job)
+		u.jobs++
+		u.executorCores += cores
+		u.largest = max(u.largest, cores)
+		if job.app != "" && job.driver != "" {
+			u.drivers++
+		}
+		if job.app != "" && cores < job.tasks {
+			u.smallestHungry = min(u.smallestHungry, cores)
+		}
+	}
+	return users
+}
+
+// promised reports whether the cluster has two cores for each job, and an equal part of it for each job of this user.
+func (tm *team) promised(user string) bool {
+	users, offered := tm.totals(), tm.v().At(tm.tick).Offered().Cores
+	return 2*len(tm.jobs) <= offered && 2*users[user].jobs <= offered/len(users)
+}
+
+func (tm *team) checkPromises() {
+	tm.t.Helper()
+	for _, job := range tm.jobs {
+		if tm.cores(job) == 0 && tm.promised(job.user) {
+			tm.t.Fatalf("a job of %s has no executor: %s", job.user, tm.state())
+		}
+		if tm.cores(job) >= job.tasks+job.size.Cores {
+			tm.t.Fatalf("a job of %s with %d tasks has too many cores: %s", job.user, job.tasks, tm.state())
+		}
+	}
+	v, users := tm.v().At(tm.tick), tm.totals()
+	for name, u := range users {
+		if u.smallestHungry == math.MaxInt {
+			continue
+		}
+		if u.largest > u.smallestHungry+1 {
+			tm.t.Fatalf("the jobs of %s do not share equally: %s", name, tm.state())
+		}
+		for otherName, other := range users {
+			// Only drivers that have started, and the last core of their jobs, can keep a user above another.
+			excess := other.drivers + other.executorCores - u.drivers - u.executorCores
+			if other.largest <= 1 {
+				excess = min(excess, other.executorCores-u.executorCores)
+			}
+			if excess > 1 && (other.largest > 1 || other.drivers+other.executorCores > v.Offered().Cores/len(users)) {
+				tm.t.Fatalf("%s has %+v and %s has %+v, at the levels %+v: %s", otherName, other, name, u, tm.planner.Levels, tm.state())
+			}
+		}
+		if allocated := v.Allocated(model.QueueScope("default")).Cores; 10*allocated < 9*v.Offered().Cores {
+			tm.t.Fatalf("tasks wait, and %d of %d cores are allocated: %s", allocated, v.Offered().Cores, tm.state())
+		}
+	}
+}
+
+// rest runs until nothing has been preempted, held or registered for a while.
+func (tm *team) rest() {
+	began := tm.tick
+	for before := ""; before != fmt.Sprint(tm.state(), tm.victims) || len(tm.v().At(tm.tick).Holders()) > 0; {
+		before = fmt.Sprint(tm.state(), tm.victims)
+		tm.run(11)
+		if tm.tick-began > 300_000 {
+			tm.t.Fatalf("preemption has not stopped after %d victims: %s", tm.victims, tm.state())
+		}
+	}
+}
+
+// Every job gets an executor, a user's jobs share that user's part equally, and no core idles while tasks wait.
+func TestSharing_PromisesHoldOnRandomClusters(t *testing.T) {
+	t.Parallel()
+	forSeeds(t, testtier.Size(12, 100), nil, func(s *cluster) {
+		s.stepMs = 1000
+		tm, users := randomTeam(s), 1+s.rnd.IntN(5)
+		for left := 1 + s.rnd.IntN(30); left > 0; {
+			together := min(pickOf(s, 1, 1, 1, 4, 30), left)
+			left -= together
+			var job *sparkJob
+			for range together {
+				job = tm.startAtRandom(users)
+			}
+			failsOver := s.rnd.IntN(8) == 0
+			if failsOver {
+				tm.run(1 + s.rnd.Int64N(20))
+				tm.failover()
+			}
+			tm.rest()
+			tm.checkPromises()
+			if waited := job.served - job.registered; together == 1 && !failsOver && tm.promised(job.user) && waited > onePreemptionMs {
+				s.t.Fatalf("the last job waited %d ms for an executor: %s", waited, tm.state())
+			}
+			if s.rnd.IntN(4) == 0 {
+				tm.stop(pickOf(s, tm.jobs...))
+				tm.run(11)
+				tm.rest()
+				tm.checkPromises()
+			}
+		}
+	})
+}
+
+// smallTeam returns the cluster of the install guide: three workers of 8 cores and 32 GiB.
+func smallTeam(t *testing.T) *team {
+	t.Helper()
+	s := newCluster(t)
+	s.quick = true
+	return newTeam(s, 4096, 8, 8, 8)
+}
+
+func TestSharing_FourthUserGetsAnExecutor(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for _, user := range []string{"ann", "bob", "cy"} {
+		tm.start(longJob(user))
+	}
+	tm.settles("ann:7 bob:7 cy:7")
+	small := tm.start(sparkJob{user: "dee", tasks: 1, taskSeconds: endless})
+	tm.settles("ann:5 bob:5 cy:6 dee:4")
+	tm.stop(small)
+	tm.settles("ann:7 bob:7 cy:7")
+}
+
+func TestSharing_OneUsersLargeJobs(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, slices.Repeat([]int{32}, 10)...)
+	tm.start(longJob("ann"))
+	tm.settles("ann:319")
+	for range 4 {
+		tm.start(longJob("ann"))
+	}
+	tm.settles("ann:63 ann:63 ann:63 ann:63 ann:63")
+	tm.victimCores = 0
+	tm.start(longJob("ann"))
+	tm.run(120)
+	if tm.victimCores > 52+6*4 { // its share, and one executor that is split for each other job and for its driver
+		t.Errorf("a sixth job has preempted %d cores: %s", tm.victimCores, tm.state())
+	}
+}
+
+func TestSharing_JobsOfDifferentSizes(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ first, second, want string }{
+		{"spark.executor.cores=4", "", "ann:12 ann:10"},
+		{"", "spark.executor.cores=4", "ann:14 ann:8"},
+		{"spark.executor.cores=4", "spark.executor.cores=2", "ann:12 ann:10"},
+		{"spark.executor.memory=12g", "", "ann:11 ann:11"},
+		{"", "spark.task.cpus=2", "ann:12 ann:10"},
+	} {
+		t.Run(tc.first+","+tc.second, func(t *testing.T) {
+			t.Parallel()
+			tm := smallTeam(t)
+			tm.start(sparkJob{user: "ann", tasks: endless, taskSeconds: endless, conf: tc.first})
+			tm.run(60)
+			tm.start(sparkJob{user: "ann", tasks: endless, taskSeconds: endless, conf: tc.second})
+			tm.settles(tc.want)
+		})
+	}
+}
+
+func TestSharing_WithinALimit(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"user_cores", "queue.default.max_cores"} {
+		tm := smallTeam(t)
+		tm.must(setting(limit, "6"))
+		tm.start(longJob("ann"))
+		tm.settles("ann:5")
+		tm.start(longJob("ann"))
+		tm.settles("ann:2 ann:2")
+		tm.start(longJob("ann"))
+		tm.start(longJob("ann"))
+		tm.settles("ann:1 ann:1 ann:1 ann:waits")
+	}
+}
+
+// Between two cells, a notebook asks for no executor. Neither does a stream between two batches.
+func TestSharing_NotebookKeepsAnExecutorBetweenCells(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, 8)
+	tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1})
+	tm.settles("ann:4")
+	for range 3 {
+		tm.start(longJob("ann"))
+	}
+	tm.settles("ann:1 ann:1 ann:1 ann:1")
+}
+
+func TestSharing_BackfillBesideAnotherUser(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	tm.start(longJob("bob"))
+	tm.settles("bob:23")
+	for range 30 {
+		tm.start(longJob("ann"))
+	}
+	tm.settles("bob:11" + strings.Repeat(" ann:1", 6) + strings.Repeat(" ann:waits", 24))
+	tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1})
+	tm.run(60)
+	tm.stop(tm.jobs[1])
+	tm.settles("bob:11" + strings.Repeat(" ann:1", 5) + strings.Repeat(" ann:waits", 24) + " ann:1")
+}
+
+func TestSharing_AnotherUserArrivesDuringABackfill(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for range 30 {
+		tm.start(sparkJob{user: "ann", tasks: 60, taskSeconds: 5})
+	}
+	tm.settles(strings.Repeat("ann:1 ", 12) + strings.Repeat("ann:waits ", 17) + "ann:waits")
+	bob := tm.start(longJob("bob"))
+	for _, want := range []struct {
+		afterSeconds int64
+		cores        int
+	}{{90, 5}, {300, 11}, {1800, 23}} {
+		tm.run(want.afterSeconds)
+		if tm.cores(bob) != want.cores {
+			t.Errorf("after %d s more, bob should have %d cores: %s", want.afterSeconds, want.cores, tm.state())
+		}
+	}
+}
+
+// If the victims were spread over all executors, no task of ten minutes would ever finish.
+func TestSharing_LongTasksSurviveASmallJobEveryMinute(t *testing.T) {
+	t.Parallel()
+	testtier.Long(t)
+	for _, users := range [][]string{{"ann"}, {"ann", "ann"}, {"ann", "bob", "cy"}} {
+		for _, visitor := range []string{"ann", "dee"} {
+			tm := smallTeam(t)
+			for _, user := range users {
+				tm.start(sparkJob{user: user, tasks: endless, taskSeconds: 600})
+			}
+			for range 32 {
+				tm.run(60)
+				tm.start(sparkJob{user: visitor, tasks: 1, taskSeconds: 5})
+			}
+			finished := 0
+			for _, job := range tm.jobs[:len(users)] {
+				finished += endless - job.tasks
+			}
+			// The small job needs five cores, and each other core has time for three tasks.
+			if possible := 3 * (24 - len(users) - 5); 5*finished < 4*possible {
+				t.Errorf("%v beside %s: %d tasks have finished, of %d", users, visitor, finished, possible)
+			}
+		}
+	}
+}
+
+// Splitting must not grind a cluster that is never idle into executors of one core.
+func TestSharing_ExecutorsStayLarge(t *testing.T) {
+	t.Parallel()
+	testtier.Long(t)
+	s := newCluster(t)
+	s.quick = true
+	cores, executors := 0, 0
+	tm := newTeam(s, 4096, 16, 16, 16, 16)
+	tm.start(longJob("ann"))
+	for range 100 {
+		tm.start(sparkJob{user: pickOf(s, randomUsers...), tasks: pickOf(s, 1, 10, 100, 1000), taskSeconds: 5})
+		tm.run(20 + s.rnd.Int64N(60))
+		for app := range tm.v().ActiveApps {
+			cores += app.LiveCores
+			executors += app.Live[0]
+		}
+	}
+	if cores < 2*executors {
+		t.Errorf("the mean executor has %.1f cores, want at least 2", float64(cores)/float64(executors))
+	}
+}

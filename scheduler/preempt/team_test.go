@@ -1,0 +1,192 @@
+package preempt_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/endpoint"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// team runs simulated Spark jobs on a cluster. Their sizes come from the code that sizes real submissions.
+type team struct {
+	*cluster
+	jobs []*sparkJob
+}
+
+type deployMode int
+
+const (
+	clusterMode deployMode = iota
+	clientMode
+	notebook
+)
+
+// endless is a number of tasks, or of seconds, that no test reaches.
+const endless = 100_000
+
+// sparkJob behaves like a driver with dynamic allocation. It asks for one executor, and once that runs, for a core for
+// each of its tasks. It loses the tasks of an executor as soon as that is preempted.
+type sparkJob struct {
+	user        string
+	mode        deployMode
+	tasks       int // unfinished. A notebook stays when it has none
+	taskSeconds int64
+	conf        string // NAME=VALUE
+
+	size        model.Profile
+	driver, app model.JobID
+	taskEnds    map[model.ExecutorID][]int64 // ticks
+	// The ticks of its registration, and of its first executor or hold.
+	registered, served int64
+}
+
+// newTeam registers a worker for each number of cores.
+func newTeam(s *cluster, perCoreMiB int64, cores ...int) *team {
+	for i, n := range cores {
+		register := regWorker(fmt.Sprint("w", i+1), 1, n)
+		offer := register.GetRegisterWorker().GetOffer()
+		offer.MemoryMib = int64(n) * perCoreMiB
+		offer.Labels = []*replogv1.Label{{Name: model.SparkLabelAny, Value: model.SparkLabelValue}}
+		s.must(register)
+	}
+	s.must(setting(model.SettingPolicy, "fair"))
+	return &team{cluster: s}
+}
+
+func longJob(user string) sparkJob { return sparkJob{user: user, tasks: endless, taskSeconds: endless} }
+
+func (tm *team) start(job sparkJob) *sparkJob {
+	request := submit.Request{Resource: "job.py", Properties: map[string]string{}}
+	if name, value, ok := strings.Cut(job.conf, "="); ok {
+		request.Properties[name] = value
+	}
+	spec, err := request.Spec([]string{"master:7077"})
+	if err != nil {
+		tm.t.Fatal(err)
+	}
+	spec.User = job.user
+	if _, err := submit.SizeExecutors(&spec, endpoint.SizingSite(tm.v(), model.Tenant{Queue: "default", User: job.user})); err != nil {
+		tm.t.Fatal(err)
+	}
+	job.size = spec.ExecutorProfile
+	switch job.mode {
+	case clientMode:
+		tm.register(&job)
+	case clusterMode:
+		job.driver = tm.must(fromUser(job.user, submitJob(spec))).Job
+	case notebook:
+		start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{Spec: codec.SpecToProto(spec)}}
+		job.driver = tm.must(&replogv1.Command{Principal: job.user, Kind: start}).Job
+	}
+	tm.jobs = append(tm.jobs, &job)
+	return &job
+}
+
+func (tm *team) register(job *sparkJob) {
+	spec := sparkSpec()
+	spec.Profile, spec.Executors, spec.Spark.Identity = job.size, 1, fmt.Sprint(tm.entries)
+	if job.mode != clientMode {
+		spec.Driver, spec.Attempt = job.driver, 1
+	}
+	if job.mode == notebook {
+		spec.Spark.ConnectPort = 15002
+	}
+	job.app, job.registered = tm.must(fromUser(job.user, submitJob(spec))).Job, tm.tick
+}
+
+func (tm *team) run(seconds int64) {
+	for until := tm.tick + 1000*seconds; tm.tick < until; {
+		tm.step()
+		for _, job := range slices.Clone(tm.jobs) {
+			tm.drive(job)
+		}
+	}
+}
+
+func (tm *team) drive(job *sparkJob) {
+	if job.app == "" {
+		const startUpMs = 3000
+		if attempt, placed := tm.v().Attempt(tm.job(job.driver)); placed && tm.tick-attempt.PlacedTick >= startUpMs {
+			tm.register(job)
+		}
+		return
+	}
+	app := tm.job(job.app)
+	if job.served == 0 && model.CoresWithHolds(app) > 0 {
+		job.served = tm.tick
+	}
+	if app.State == model.JobWaiting {
+		return
+	}
+	tm.runTasks(job)
+	target := min((job.tasks+job.size.Cores-1)/job.size.Cores, 1000)
+	if job.tasks == 0 && job.mode != notebook {
+		tm.stop(job)
+	} else if target != app.Targets[0] {
+		tm.must(targets(job.app, 0, int32(target)))
+	}
+}
+
+func (tm *team) runTasks(job *sparkJob) {
+	slots, running, ends := map[model.ExecutorID]int{}, 0, map[model.ExecutorID][]int64{}
+	tm.v().Executors(job.app, func(e *model.Executor) bool {
+		if e.State == model.ExecutorRunning {
+			slots[e.ID] = e.Cores
+			ends[e.ID] = slices.DeleteFunc(job.taskEnds[e.ID], func(end int64) bool { return end <= tm.tick })
+			job.tasks -= len(job.taskEnds[e.ID]) - len(ends[e.ID])
+			running += len(ends[e.ID])
+		}
+		return true
+	})
+	for _, id := range slices.Sorted(maps.Keys(slots)) {
+		for ; len(ends[id]) < slots[id] && running < job.tasks; running++ {
+			ends[id] = append(ends[id], tm.tick+1000*job.taskSeconds)
+		}
+	}
+	job.taskEnds = ends
+}
+
+func (tm *team) stop(job *sparkJob) {
+	tm.jobs = slices.DeleteFunc(tm.jobs, func(other *sparkJob) bool { return other == job })
+	if job.app == "" {
+		tm.must(fromUser(job.user, killJob(job.driver)))
+	} else {
+		tm.must(fromUser(job.user, killJob(job.app))) // with its driver
+	}
+}
+
+// cores returns the cores of a job's executors.
+func (tm *team) cores(job *sparkJob) int {
+	if job.app == "" {
+		return 0
+	}
+	return tm.job(job.app).LiveCores
+}
+
+// state lists the unfinished jobs with their executors' cores, or with "waits" if they have no driver.
+func (tm *team) state() string {
+	var parts []string
+	for _, job := range tm.jobs {
+		if job.app == "" {
+			parts = append(parts, job.user+":waits")
+		} else {
+			parts = append(parts, fmt.Sprint(job.user, ":", tm.cores(job)))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// settles runs for two minutes, and compares the state.
+func (tm *team) settles(want string) {
+	tm.t.Helper()
+	tm.run(120)
+	if got := tm.state(); got != want {
+		tm.t.Errorf("got %q, want %q", got, want)
+	}
+}
