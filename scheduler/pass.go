@@ -61,7 +61,8 @@ func (ps *pass) serveHead(g *group, shared bool) (did outcome) {
 		did = served
 	case len(g.sharing) == 0 && g.order[0].size.spark:
 		// Gathering visits all of the user's waiting Spark jobs, so it is done only if something can be placed.
-		if _, _, did = ps.assignLargest(w, 1, 0); did == servedOne {
+		_, _, did = ps.assignLargest(w, 1, 0)
+		if did == servedOne {
 			g.gatherSparkJobs()
 			return did
 		}
