@@ -8,5 +8,5 @@
 //
 // The entry point is Index.Pass. Pending demand is in queue.go and group.go, its order in lane.go,
 // limits in scopes.go, free capacity in pool.go and tree.go, and Spark's core assignment algorithm
-// in assign.go.
+// in assign.go. Divide computes the fair levels, and Admission limits a user's Spark jobs by them.
 package scheduler

@@ -16,8 +16,10 @@
 //   - The room of a worker is what is free or being freed by victims, minus the holds.
 //   - A reservation is the place in line of work that is too large to claim by ratios. Processes that
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
-//   - An executor with unset cores takes all that it can get on its worker. As a victim it may be
-//     split: a smaller executor replaces it on the cores that the claimant does not need.
+//   - An executor with unset cores takes all that it can get on its worker, and an elastic one does so
+//     up to its profile's cores. As a victim it may be split: a smaller executor replaces it on the cores
+//     that the claimant does not need.
+//   - A Spark application is guaranteed if its tenant's level has room for its smallest executor.
 //   - A gang is the executors of an application that can run only together, or not at all.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
 //   - A Demand is what a claimant wants.

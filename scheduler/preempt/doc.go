@@ -15,7 +15,7 @@
 //     request is what one profile of a job wants.
 //   - A draft is a claim under construction. To weigh it is to ask fairshare whether it fits and is fair.
 //   - A gang is the executors of an application that can run only together, or not at all.
-//   - A victim with unset cores is split: a smaller executor replaces it on the cores that are left.
+//   - A victim with unset or elastic cores is split: a smaller executor replaces it on the cores that are left.
 //   - A reservation is the place in line of work that is too large to claim by ratios. Processes that
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
