@@ -271,3 +271,31 @@ func gangOf(spec model.JobSpec) model.JobSpec {
 	spec.MinExecutors = spec.Executors
 	return spec
 }
+
+func TestPreempt_ElasticTargetCountsCores(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 16)
+	w.must(setting(model.SettingPolicy, "fair"))
+	spec := sparkSpec()
+	spec.Profile, spec.Executors = model.Profile{Cores: 4, MinCores: 2, MemoryMiB: 512}, 1
+	app := w.must(regApp(spec)).Job
+	for i, tc := range []struct {
+		cores int32
+		want  model.Rejection
+	}{{1, model.RejectInvalid}, {6, model.RejectInvalid}, {2, model.RejectNone}, {2, model.RejectNone}, {2, model.RejectOverTarget}} {
+		p := placement(app, "w1", 1, 1)
+		p.Cores, p.MemoryMib = tc.cores, 512
+		if got := w.must(place(p)).Placements[0]; got.Rejection != tc.want {
+			t.Errorf("placement %d, of %d cores: got %+v, want %q", i, tc.cores, got, tc.want)
+		}
+	}
+
+	w.must(targets(app, 0, 3))
+	for _, cores := range []int{4, 2} {
+		w.claimed(model.Claim{Claimant: app, Holds: []model.Hold{{Worker: "w1", Incarnation: 1, Cores: cores}}})
+	}
+	w.must(targets(app, 0, 1))
+	if j, _ := w.v().Job(app); len(j.Holds) != 0 {
+		t.Errorf("holds after the target has fallen = %+v, want none", j.Holds)
+	}
+}
