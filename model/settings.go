@@ -23,7 +23,7 @@ type Settings struct {
 	// the cores that ALIVE workers offer; 0 = no limit.
 	DriverShareMilli int
 	// DriverHeadroom holds back a driver if drivers alone would then leave no room for an executor of
-	// some Spark driver.
+	// some Spark driver. With PolicyFair, it also limits a user's Spark drivers; see scheduler.Admission.
 	DriverHeadroom bool
 	// KillGraceMs is the time between SIGTERM and SIGKILL for jobs that do not set their own.
 	KillGraceMs int64

@@ -33,7 +33,6 @@ type request struct {
 	profile          model.Profile
 	require          map[string]string
 	processes, cores int
-	executors        []model.Amount // the smallest sizes of those that are not drivers
 }
 
 // demandByQueue returns the users of each queue, with what their running and waiting jobs ask for. Processes count
@@ -62,9 +61,6 @@ func demandByQueue(v View) map[string][]*party {
 		if fit.processes < min(key.gang, req.processes) {
 			continue
 		}
-		if min(req.processes, fit.processes) > 0 {
-			user.executors = append(user.executors, req.executors...)
-		}
 		wanted := model.Amount{Cores: min(req.cores, fit.cores)}
 		wanted = wanted.Plus(min(req.processes, fit.processes), req.profile.Amount(0))
 		for _, r := range resourcesOf(wanted) {
@@ -85,7 +81,7 @@ func requestsOf(v View, workers []*model.Worker) map[requestKey]*request {
 	for _, w := range workers {
 		mostCores = max(mostCores, w.Offer.Cores)
 	}
-	add := func(j *model.Job, p model.Profile, processes int) *request {
+	add := func(j *model.Job, p model.Profile, processes int) {
 		p, parts := demandUnit(p)
 		processes *= parts
 		if p.Cores == 0 { // such an executor takes a whole worker
@@ -102,14 +98,12 @@ func requestsOf(v View, workers []*model.Worker) map[requestKey]*request {
 		}
 		requests[key].processes += processes
 		requests[key].cores += cores
-		return requests[key]
 	}
 	hasApp := make(map[model.JobID]bool)
 	v.ActiveApps(func(app *model.Job) bool {
 		hasApp[app.Spec.Driver] = true
 		for id, p := range app.Profiles {
-			req := add(app, p, targetOf(app, id))
-			req.executors = append(req.executors, p.Amount(p.FewestCores()))
+			add(app, p, targetOf(app, id))
 		}
 		return true
 	})

@@ -50,10 +50,8 @@ type Division struct {
 	Levels Levels
 	// Entitlements has the demand up to the level, within the limits, by model.QueueScope and model.MemberScope.
 	Entitlements map[model.Scope]model.Amount
-	// Crowded has the tenants for which any one executor reaches the level, as in a queue with many users.
-	Crowded map[model.Tenant]bool
 	// Guaranteed has the Spark applications for which their user's level has an executor. Ratios never take the last
-	// executor of such an application. A crowded tenant has none.
+	// executor of such an application.
 	Guaranteed map[model.JobID]bool
 }
 
@@ -79,10 +77,7 @@ func Divide(v View) Division {
 			left = r.divide(left, byPriority[priority])
 		}
 	}
-	out := Division{
-		Levels: Levels{}, Entitlements: map[model.Scope]model.Amount{},
-		Crowded: map[model.Tenant]bool{}, Guaranteed: map[model.JobID]bool{},
-	}
+	out := Division{Levels: Levels{}, Entitlements: map[model.Scope]model.Amount{}, Guaranteed: map[model.JobID]bool{}}
 	spark := sparkJobsByTenant(v)
 	for _, queues := range byPriority {
 		for _, q := range queues {
@@ -94,22 +89,16 @@ func Divide(v View) Division {
 
 // addQueue records the results for a queue whose levels are set, and divides each user's part between Spark jobs.
 func (d *Division) addQueue(q *party, spark map[model.Tenant]sparkJobs, settings model.Settings) {
-	belowLevel := func(size model.Amount) bool { return Ratio(size, q.level.User).Compare(AtLevel()) < 0 }
 	q.level.Spark = make(map[string]SparkLevel, len(q.members))
 	d.Levels[q.name] = q.level
 	d.Entitlements[model.QueueScope(q.name)] = q.entitlement
 	for _, user := range q.members {
 		tenant := model.Tenant{Queue: q.name, User: user.name}
 		d.Entitlements[model.MemberScope(tenant)] = user.entitlement
-		d.Crowded[tenant] = len(user.executors) > 0 && !slices.ContainsFunc(user.executors, belowLevel)
-
 		part := q.userPart
 		mostCores, mostMiB := settings.UserLimit(user.name).Left(model.Amount{})
 		part.Cores, part.MemoryMiB = min(part.Cores, mostCores), min(part.MemoryMiB, mostMiB)
 		q.level.Spark[user.name] = spark[tenant].divide(part, settings)
-		if d.Crowded[tenant] {
-			continue
-		}
 		for _, id := range spark[tenant].guaranteed(part) {
 			d.Guaranteed[id] = true
 		}
@@ -121,8 +110,7 @@ type party struct {
 	name                string
 	weight              int64
 	demand, entitlement model.Amount
-	executors           []model.Amount // the sizes of a user's executors
-	members             []*party       // of a queue
+	members             []*party // of a queue
 
 	// These are for a queue. userPart is level.User, but within the queue's limit.
 	level    Level

@@ -65,10 +65,6 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	kept := ef.allocatedAndStaying(scope)
 	keptCores := kept.Cores - tr.AllocatedToDrivers(scope).Cores
 	protection := ProtectionOf(job, victim, ef.CountLiveVictims(victim.Job, victim.Profile), keptCores)
-	largerBatch := job.Batch != nil && victim.Cores > gained.amount.Cores // as for largeBatch
-	if protection == lastExecutor && !largerBatch {
-		return tr.queuesAllow(d.Tenant, gained, tenant, ef.allocatedAndStaying(model.QueueScope(tenant.Queue)))
-	}
 	if job.IsSparkApp() && ef.keptCores(job) == 0 && !ef.lastExecutorYields(d, gained, job) {
 		return false
 	}
@@ -107,20 +103,7 @@ func ProtectionOf(job *model.Job, e *model.Executor, taken, keptCores int) Prote
 // another. It assumes the best case for the claimant, so a search can skip a tenant for which it is false.
 func (tr *Trial) MayTake(claimant model.Tenant, amount model.Amount, victim model.Tenant, loss model.Amount) bool {
 	bestCase := gain{amount: amount, withoutIdle: model.Amount{Cores: amount.Cores}, isMinClaim: true}
-	return tr.ratiosAllow(claimant, bestCase, victim, tr.Allocated(model.MemberScope(victim)).Plus(-1, loss)) ||
-		tr.queuesAllow(claimant, bestCase, victim, tr.Allocated(model.QueueScope(victim.Queue)).Plus(-1, loss))
-}
-
-// queuesAllow reports whether a claimant may take the last executor of a crowded tenant in another queue. Without this,
-// 16 students with one executor each could keep a queue of any weight off the cluster.
-func (tr *Trial) queuesAllow(claimant model.Tenant, gained gain, victim model.Tenant, queueKeeps model.Amount) bool {
-	if claimant.Queue == victim.Queue || !tr.Crowded[victim] || tr.Crowded[claimant] {
-		return false
-	}
-	queueReaches := tr.Allocated(model.QueueScope(claimant.Queue)).Plus(1, gained.amount)
-	own := scheduler.Ratio(queueReaches, tr.Levels[claimant.Queue].Queue)
-	other := scheduler.Ratio(queueKeeps, tr.Levels[victim.Queue].Queue)
-	return own.Compare(other) <= 0 && tr.reached(claimant, gained, victim.Queue).Compare(scheduler.AtLevel()) <= 0
+	return tr.ratiosAllow(claimant, bestCase, victim, tr.Allocated(model.MemberScope(victim)).Plus(-1, loss))
 }
 
 // ratiosAllow is the central rule of preemption. A higher priority may always take from a lower one. At equal
@@ -154,9 +137,6 @@ func (tr *Trial) reached(claimant model.Tenant, gained gain, victimQueue string)
 		if victimQueue != claimant.Queue && ratio.Dominant > 1 {
 			return scheduler.AtLevel()
 		}
-	}
-	if tr.Crowded[claimant] && ratio.Compare(scheduler.AtLevel()) < 0 {
-		return scheduler.AtLevel() // a further driver must not take what queuesAllow would give back
 	}
 	return ratio
 }

@@ -106,14 +106,20 @@ func TestPreemption_ManyUsersDoNotOutweighAWeight(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 2, 32)
 	s.must(setting("queue.prod.weight", "9"))
+	submit := func(user, queue string) {
+		spec := inQueue(withCores(sparkSpec(), 4), queue)
+		spec.Profile.MinCores, spec.Spark.Identity = 1, user
+		s.must(fromUser(user, submitJob(spec)))
+	}
 	for i := range 16 {
-		s.must(fromUser(fmt.Sprint("student", i), submitJob(withCores(serviceSpec(4), 4))))
+		submit(fmt.Sprint("student", i), "default")
 	}
 	s.expect(2, "student0", 4)
 	s.must(fromUser("ben", submitJob(inQueue(driverWith(1), "prod"))))
 	s.expect(30, "ben", 1)
-	s.must(fromUser("ben", submitJob(inQueue(withCores(sparkSpec(), 4), "prod"))))
-	s.expect(30, "ben", 53)
+	submit("ben", "prod")
+	s.expect(30, "ben", 48) // each student keeps one core
+	s.expect(1, "student0", 1)
 }
 
 func TestPreemption_AGangThatNeverFitsLeavesTheLevelsAlone(t *testing.T) {

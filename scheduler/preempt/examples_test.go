@@ -319,8 +319,6 @@ func turnExamples() map[string]example {
 // In the first three, the victim must fall below its entitlement, because processes and workers cannot be divided.
 func levelExamples() map[string]example {
 	large := func(count, cores int) model.JobSpec { return withCores(serviceSpec(count), cores) }
-	neverFits := serviceSpec(1)
-	neverFits.Require = map[string]string{"rack": "none"}
 	return map[string]example{
 		"rule 7/a driver takes a large executor": {1, 16, "", []moment{
 			atMinute(0, "ann:16", submits("ann", large(4, 4))),
@@ -350,15 +348,6 @@ func levelExamples() map[string]example {
 		"rule 9/a large job that is its user's last executor": {2, 8, "queue.x.weight=1", []moment{
 			atMinute(0, "ann:8 bob:8", submits("ann", batchWith(8)), submits("bob", batchWith(8))),
 			atMinute(1, "ann:8 bob:8 cy:reserved", submits("cy", inQueue(batchWith(1), "x"))),
-		}},
-		"rule 9/last executors that fill the memory": {1, 16, "queue.x.weight=1", []moment{
-			atMinute(0, "ann:1 bob:1", submits("ann", sized(serviceSpec(1), 8<<10, 0)), submits("bob", sized(serviceSpec(1), 8<<10, 0))),
-			atMinute(1, "ann:1 bob:reserved cy:2", submits("cy", inQueue(sized(serviceSpec(2), 4<<10, 0), "x"))),
-		}},
-		"rule 9/a job that never fits protects nothing": {1, 16, "queue.x.weight=1", []moment{
-			atMinute(0, "ann1:8 bob1:8 ann2:waits bob2:waits", submits("ann1", large(1, 8)), submits("bob1", large(1, 8)),
-				submits("ann2", neverFits), submits("bob2", neverFits)),
-			atMinute(1, "ann1:8 bob1:reserved ann2:waits bob2:waits cy:8", submits("cy", inQueue(large(2, 4), "x"))),
 		}},
 		"rule 9/a large job beside a small one": {1, 8, "", []moment{
 			atMinute(0, "ann1:1", submits("ann1", serviceSpec(1))),

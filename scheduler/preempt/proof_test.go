@@ -90,23 +90,20 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 			add(j, j.Profiles[h.Profile].Amount(h.Cores), h.ReservedTick > 0, h.ReservedTick)
 		}
 	}
-	ranks := map[int][][5]float64{}
+	ranks := map[int][][3]float64{}
 	for queue, level := range division.Levels {
 		priority := settings.Queue(queue).Priority
 		for _, user := range randomUsers {
 			tenant := model.Tenant{Queue: queue, User: user}
 			ratio := scheduler.Ratio(allocated[tenant], level.User)
-			rank := [5]float64{-hasExecutor[tenant], -ratio.Dominant, -ratio.Cores}
-			if division.Crowded[tenant] && hasExecutor[tenant] == 0 { // just below the level
-				rank = [5]float64{-1, -1, -math.Nextafter(1, 0), -ratio.Dominant, -ratio.Cores}
-			}
+			rank := [3]float64{-hasExecutor[tenant], -ratio.Dominant, -ratio.Cores}
 			ranks[priority] = append(ranks[priority], rank)
 		}
 	}
 	for _, priority := range slices.Backward(slices.Sorted(maps.Keys(ranks))) {
 		slices.Sort(shields[priority])
 		measure = slices.Concat(measure, []float64{old[priority]}, shields[priority], []float64{math.Inf(1), unserved[priority]})
-		slices.SortFunc(ranks[priority], func(a, b [5]float64) int { return slices.Compare(b[:], a[:]) })
+		slices.SortFunc(ranks[priority], func(a, b [3]float64) int { return slices.Compare(b[:], a[:]) })
 		for _, rank := range ranks[priority] {
 			measure = append(measure, rank[:]...)
 		}

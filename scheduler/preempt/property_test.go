@@ -198,10 +198,6 @@ func (s *cluster) checkRatios(c model.Claim, before *fsm.Scheduling, claimant, v
 	}
 	other := scheduler.Ratio(v.Allocated(loser), levels[victim.Queue].User)
 	lostLast := v.Allocated(loser).Equal(v.AllocatedToDrivers(loser))
-	if lostLast && claimant.Queue != victim.Queue && scheduler.Divide(v).Crowded[victim] {
-		own = scheduler.Ratio(v.Allocated(model.QueueScope(claimant.Queue)), levels[claimant.Queue].Queue)
-		other, lostLast = scheduler.Ratio(v.Allocated(model.QueueScope(victim.Queue)), levels[victim.Queue].Queue), false
-	}
 	if own.Compare(other) > 0 || lostLast {
 		s.t.Fatalf("%+v leaves the claimant at %v and %v at %v", c, own, victim, other)
 	}
