@@ -13,15 +13,13 @@ import (
 	"strings"
 )
 
-// The windows of the log, the cluster and the targets.
+// The windows of the log, and the cluster.
 const (
 	windows, windowJobs, windowStride = 10, 400, 1000
 	windowLoad, minRunSeconds         = 0.8, 60
 
 	replayWorkers, replayWorkerCores = 8, 16
 	replayCores                      = replayWorkers * replayWorkerCores
-
-	maxMeanWaitRatio, maxLongestWaitRatio, maxLostPercent = 1.25, 2, 5
 )
 
 // ReplayConfig configures Replay.
@@ -35,12 +33,12 @@ type ReplayConfig struct {
 // windowSeries is one measurement of every window.
 type windowSeries struct {
 	title  string
-	target float64
 	values []float64
 }
 
 // Replay runs ten windows of a job log through `hearth operator simulate`, and compares the waits with those of
-// EASY backfilling. It runs in virtual time, so the results do not depend on the machine.
+// EASY backfilling. It runs in virtual time, so the results do not depend on the machine. It has no targets,
+// because a figure that one log reaches says little about another.
 func Replay(ctx context.Context, conf ReplayConfig) (*Report, error) {
 	jobs, err := readSWF(conf.Trace)
 	if err != nil {
@@ -62,7 +60,6 @@ func Replay(ctx context.Context, conf ReplayConfig) (*Report, error) {
 	}
 	for _, s := range after {
 		report.Figure(s.title, "", s.values)
-		report.AtMost(s.title, Median(s.values), s.target)
 	}
 	report.Note("Each run is a window of %d jobs on %d workers of %d cores, at a load of %v.",
 		windowJobs, replayWorkers, replayWorkerCores, windowLoad)
@@ -146,9 +143,9 @@ func (c ReplayConfig) measure(ctx context.Context, exe string, all []traceJob) (
 		c.progress("%s: window %d: mean wait %.2f, longest wait %.2f, work lost %.1f %%", exe, n+1, mean[n], longest[n], lost[n])
 	}
 	return []windowSeries{
-		{"Mean wait, relative to EASY", maxMeanWaitRatio, mean},
-		{"Longest wait, relative to EASY", maxLongestWaitRatio, longest},
-		{"Work lost to preemption (%)", maxLostPercent, lost},
+		{"Mean wait, relative to EASY", mean},
+		{"Longest wait, relative to EASY", longest},
+		{"Work lost to preemption (%)", lost},
 	}, nil
 }
 

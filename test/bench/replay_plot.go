@@ -13,11 +13,12 @@ const beforeLeft, afterLeft, windowWidth = 95, 195, 7
 func plotReplay(before, after []windowSeries) []byte {
 	return plotPanels(len(after), func(svg *bytes.Buffer, i int) {
 		s := after[i]
-		top := max(s.target, slices.Max(s.values))
+		top := max(1, slices.Max(s.values)) // with policy=fifo, no work is lost
 		if before != nil {
 			top = max(top, slices.Max(before[i].values))
 		}
-		height := drawAxes(svg, s.title, "ten windows and their median", s.target, top)
+		const noTarget = 0
+		height := drawAxes(svg, s.title, "ten windows and their median", noTarget, top)
 		if before != nil {
 			before[i].draw(svg, "before", "#888", beforeLeft, height)
 		}
