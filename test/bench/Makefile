@@ -51,13 +51,16 @@ TRACE  ?=
 BEFORE ?=
 OLD    := $(CACHE)/before
 
-replay: POLICY = fair
-replay: build ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision plots both in .cache/replay.svg)
-	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see docs/concepts/performance.md" >&2; exit 1; }
+.PHONY: build-before
+build-before:
 ifneq ($(BEFORE),)
 	rm -rf $(OLD) && mkdir -p $(OLD)/src && git archive $(BEFORE) | tar -x -C $(OLD)/src
 	$(GO) -C $(OLD)/src build -o $(OLD)/hearth ./cmd/hearth && rm -r $(OLD)/src
 endif
+
+replay: POLICY = fair
+replay: build build-before ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision plots both in .cache/replay.svg)
+	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see docs/concepts/performance.md" >&2; exit 1; }
 	$(GO) run $(BENCH) --trace "$(TRACE)" $(if $(BEFORE),--before $(OLD)/hearth --plot $(CACHE)/replay.svg)
 
 spark: build netns-tools install-spark ## against Standalone; needs root (ONLY=job, recovery or relaunch)
@@ -103,6 +106,10 @@ install-yarn:
 yarn: build install-spark install-yarn ## preemption, against YARN
 	@HEARTH_BENCH_YARN=$(CACHE)/peers/yarn HEARTH_BENCH_SPARK=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
 		$(SPARK_TEST) -run '^TestYARN_Benchmark$$'
+
+busy: build build-before install-spark install-yarn ## Spark jobs that share a cluster (ONLY=small, shuffle, or equal with BEFORE=revision)
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_YARN=$(CACHE)/peers/yarn \
+		HEARTH_BENCH_BEFORE=$(if $(BEFORE),$(OLD)/hearth) $(SPARK_TEST) -run '^TestBusy_Benchmark$$/$(ONLY)'
 
 TPCH_SCALE ?= 1
 

@@ -39,7 +39,7 @@ func TestMemory_Benchmark(t *testing.T) {
 			countFinished(t, r, "standalone", s, url, nil)
 		})
 		t.Run("yarn", func(t *testing.T) {
-			node := startYARN(t, s, os.Getenv("HEARTH_BENCH_YARN"))
+			node := startYARN(t, s, os.Getenv("HEARTH_BENCH_YARN"), 1, nil)
 			conf := node.conf("alice", 1)
 			conf["spark.yarn.unmanagedAM.enabled"] = "true" // leaves all four cores to the executor
 			countFinished(t, r, "yarn", node.install, node.url, conf)

@@ -42,7 +42,7 @@ func TestYARN_Benchmark(t *testing.T) {
 			t.Run(inRound(name, round), func(t *testing.T) {
 				var node sharedNode
 				if name == "yarn" {
-					node = startYARN(t, s, jars)
+					node = startYARN(t, s, jars, 1, nil)
 				} else {
 					node = startFairHearth(t, s)
 				}
@@ -106,10 +106,11 @@ func startFairHearth(t *testing.T, s e2e.SparkInstall) sharedNode {
 	}
 }
 
-// startYARN starts a ResourceManager and a NodeManager, without HDFS. Each user has a queue.
-func startYARN(t *testing.T, s e2e.SparkInstall, jars string) sharedNode {
+// startYARN starts a ResourceManager and NodeManagers, without HDFS. Each user has a queue. overrides go
+// into yarn-site.xml.
+func startYARN(t *testing.T, s e2e.SparkInstall, jars string, nodes int, overrides map[string]string) sharedNode {
 	dir, confDir := t.TempDir(), t.TempDir()
-	writeYARNConf(t, confDir, dir, s.Host)
+	writeYARNConf(t, confDir, dir, s.Host, overrides)
 	classPath := []string{confDir, filepath.Join(jars, "*")}
 	for _, pattern := range []string{
 		"hadoop-client-*-3.5.0.jar", // the release in tools/install-yarn.sh
@@ -125,10 +126,12 @@ func startYARN(t *testing.T, s e2e.SparkInstall, jars string) sharedNode {
 	s.Env = []string{"JAVA_HOME=" + home, "HADOOP_CONF_DIR=" + confDir}
 	daemon := func(class string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, class, s.Env, filepath.Join(home, "bin", "java"), "--add-opens", "java.base/java.lang=ALL-UNNAMED",
-			"-cp", strings.Join(classPath, ":"), "org.apache.hadoop.yarn.server."+class)
+			"-Ddaemon.dir="+t.TempDir(), "-cp", strings.Join(classPath, ":"), "org.apache.hadoop.yarn.server."+class)
 	}
 	daemon("resourcemanager.ResourceManager").AwaitLog(t, "Transitioned to active state")
-	daemon("nodemanager.NodeManager").AwaitLog(t, "Registered with ResourceManager")
+	for range nodes {
+		daemon("nodemanager.NodeManager").AwaitLog(t, "Registered with ResourceManager")
+	}
 	return sharedNode{
 		install: s, url: "yarn", registered: "Submitted application application_",
 		executors: 3, // the ApplicationMaster has the fourth core
@@ -144,15 +147,16 @@ func startYARN(t *testing.T, s e2e.SparkInstall, jars string) sharedNode {
 }
 
 // writeYARNConf fills a HADOOP_CONF_DIR for daemons that keep their files in dir.
-func writeYARNConf(t *testing.T, confDir, dir, host string) {
+func writeYARNConf(t *testing.T, confDir, dir, host string, overrides map[string]string) {
 	const rm, nm, capacity = "yarn.resourcemanager.", "yarn.nodemanager.", "yarn.scheduler.capacity."
 	site := map[string]string{
 		rm + "hostname": host, rm + "scheduler.monitor.enable": "true",
-		nm + "hostname": host, nm + "log-dirs": filepath.Join(dir, "logs"),
+		nm + "hostname": host, nm + "localizer.address": host + ":0", nm + "webapp.address": host + ":0",
+		nm + "log-dirs": "${daemon.dir}/logs", nm + "local-dirs": "${daemon.dir}/local",
 		nm + "resource.cpu-vcores": "4", nm + "resource.memory-mb": "8192",
 		nm + "vmem-check-enabled": "false", nm + "disk-health-checker.enable": "false",
 	}
-	for _, name := range []string{rm, rm + "scheduler.", rm + "resource-tracker.", rm + "admin.", rm + "webapp.", nm + "localizer.", nm + "webapp."} {
+	for _, name := range []string{rm, rm + "scheduler.", rm + "resource-tracker.", rm + "admin.", rm + "webapp."} {
 		l, err := net.Listen("tcp", host+":0")
 		if err != nil {
 			t.Fatal(err)
@@ -160,6 +164,7 @@ func writeYARNConf(t *testing.T, confDir, dir, host string) {
 		defer l.Close() // only at the end, so that the ports differ
 		site[name+"address"] = l.Addr().String()
 	}
+	maps.Copy(site, overrides)
 	scheduler := map[string]string{
 		// A victim must fit into one round's part of the cluster, so the default of 0.1 preempts nothing.
 		rm + "monitor.capacity.preemption.total_preemption_per_round": "0.25",
