@@ -27,7 +27,7 @@ func (d *Demand) LendsTo(process *model.Executor) bool {
 const OverdueMs = 30 * 60 * 1000
 
 // maxOlderBatch is the ratio above which a reservation waits for its user's older batch jobs, which end by themselves.
-// With 1, preemption wasted over 5 % of the work in a real job log.
+// It saves work that would be lost to preemption; ../preempt/DESIGN.md has the figures.
 const maxOlderBatch = 0.5
 
 // Restraint says why a reservation may not preempt its borrowers yet. Its text is the condition that ends it.
@@ -38,9 +38,8 @@ const (
 	Unrestrained Restraint = ""
 	userHasBatch Restraint = "its user's older batch jobs use at most half of a fair share"
 	userAtLevel  Restraint = "its user's older jobs use less than a fair share (or it has waited for 30 minutes)"
-	queueAtLevel Restraint = "its queue's older jobs use less than a fair share (or it has waited for 30 minutes)"
 	userShielded Restraint = "its user's other jobs that started through a reservation have ended"
-	// Overdue reservations take turns, or many users would outweigh a weight.
+	// Without this, the reservations of many users would outweigh the weight of another queue.
 	queueShielded Restraint = "its queue's other jobs that started through a reservation have ended"
 )
 
@@ -64,8 +63,6 @@ func (tr *Trial) Restrain(d *Demand, inOtherQueues bool) Restraint {
 		return Unrestrained
 	case hasAsMuchShielded(queue):
 		return queueShielded
-	case !overdue:
-		return queueAtLevel
 	}
 	return Unrestrained
 }

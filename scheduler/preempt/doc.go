@@ -19,7 +19,7 @@
 //   - A reservation is the place in line of work that is too large to claim by ratios. Processes that
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
-//     A Closure closes workers to new exempt borrowers, so that a reservation gets its turn.
+//     A Closure closes workers to new exempt borrowers, so that a reservation can start.
 //   - An idle Spark Connect server yields: it stops for waiting work regardless of ratios. See Yield.
 //   - A tick is a reading of the cluster's clock, in ms.
 //

@@ -125,7 +125,7 @@ func (ex example) run(t *testing.T) {
 func TestScheduling_DocumentedExamples(t *testing.T) {
 	t.Parallel()
 	for _, examples := range []map[string]example{
-		shareExamples(), preemptionExamples(), reservationExamples(), turnExamples(), levelExamples(),
+		shareExamples(), preemptionExamples(), reservationExamples(), grantExamples(), levelExamples(),
 		driverReservationExamples(), headroomExamples(),
 	} {
 		for name, ex := range examples {
@@ -243,14 +243,14 @@ func reservationExamples() map[string]example {
 		}}
 	}
 	return map[string]example{
-		"rule 13": {1, 8, "", []moment{
+		"rule 12": {1, 8, "", []moment{
 			atMinute(0, "ann:4", submits("ann", batchWith(4))),
 			atMinute(1, "ann:4 bob:reserved", submits("bob", batchWith(8))),
 			atMinute(2, "ann:4 bob:reserved cy:4", submits("cy", batchWith(4))),
 			atMinute(10, "bob:8 cy:reserved", succeeds("ann")),
 			atMinute(20, "cy:4", succeeds("bob")),
 		}},
-		"rule 13/own borrowers": {1, 8, "", []moment{
+		"rule 12/own borrowers": {1, 8, "", []moment{
 			atMinute(0, "ann:4 bob1:reserved", submits("ann", batchWith(4)), submits("bob1", batchWith(8))),
 			atMinute(2, "ann:4 bob1:reserved bob2:4", submits("bob2", batchWith(4))),
 			atMinute(10, "bob1:8 bob2:reserved", succeeds("ann")),
@@ -272,33 +272,23 @@ func reservationExamples() map[string]example {
 	}
 }
 
-func turnExamples() map[string]example {
+func grantExamples() map[string]example {
 	all := batchWith(8)
-	bothGPUs := sized(batchSpec(1, 1), 512, 2)
 	return map[string]example{
 		"rule 11": {1, 8, "", []moment{
 			atMinute(0, "dee:8", submits("dee", all)),
 			atMinute(1, "dee:8 cy:reserved", submits("cy", all)),
-			atMinute(2, "dee:8 cy:reserved ann1:waits ann2:waits", submits("ann1", all), submits("ann2", all)),
-			atMinute(3, "dee:8 cy:reserved ann1:waits ann2:waits bob:waits", submits("bob", all)),
-			atMinute(10, "cy:8 ann1:reserved ann2:waits bob:waits", succeeds("dee")),
-			atMinute(20, "ann1:8 ann2:waits bob:reserved", succeeds("cy")),
+			atMinute(2, "dee:8 cy:reserved ann1:reserved ann2:waits", submits("ann1", all), submits("ann2", all)),
+			atMinute(3, "dee:8 cy:reserved ann1:reserved ann2:waits bob:reserved", submits("bob", all)),
+			atMinute(10, "cy:8 ann1:reserved ann2:waits bob:reserved", succeeds("dee")),
+			atMinute(20, "ann1:8 ann2:reserved bob:reserved", succeeds("cy")),
+			atMinute(30, "ann2:reserved bob:8", succeeds("ann1")),
 		}},
-		"rule 11/separate lines": {1, 8, "", []moment{
-			atMinute(0, "ann:1 bob:reserved", submits("ann", bothGPUs), submits("bob", bothGPUs)),
-			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
-		}},
-		"rules 11 and 12/behind a limit": {1, 8, "user_cores=6", []moment{
+		"rule 11/behind a limit": {1, 8, "user_cores=6", []moment{
 			atMinute(0, "ann1:4 ann2:reserved", submits("ann1", batchWith(4)), submits("ann2", batchWith(4))),
 			atMinute(1, "ann1:4 ann2:reserved cy:reserved", submits("cy", batchWith(6))),
 		}},
-		"rules 11 and 12/behind a job": {1, 8, "", []moment{
-			atMinute(0, "ann:1 bob:reserved", submits("ann", batchWith(1)), submits("bob", all)),
-			atMinute(1, "ann:1 bob:reserved cy:waits", submits("cy", all)),
-			atMinute(29, "ann:1 bob:reserved cy:waits"),
-			atMinute(30, "ann:1 bob:reserved cy:reserved"),
-		}},
-		"rule 12/another kind of job": {1, 8, "", []moment{
+		"rule 11/another kind of job": {1, 8, "", []moment{
 			atMinute(0, "ann:1 bob1:reserved", submits("ann", serviceSpec(1)), submits("bob1", withCores(serviceSpec(1), 8))),
 			atMinute(1, "ann:1 bob1:reserved bob2:reserved bob3:waits", submits("bob2", all), submits("bob3", all)),
 		}},
@@ -308,10 +298,6 @@ func turnExamples() map[string]example {
 			atMinute(2, "bob:3 cy:3 ann1:reserved ann2:2", submits("ann2", serviceSpec(5))),
 			atMinute(3, "cy:3 ann1:reserved ann2:5", succeeds("bob")),
 			atMinute(4, "cy:3 ann1:reserved ann2:5 dee:reserved", submits("dee", all)),
-		}},
-		"rules 11 and 12/behind a service": {1, 8, "", []moment{
-			atMinute(0, "ann:1 bob:reserved", submits("ann", serviceSpec(1)), submits("bob", all)),
-			atMinute(1, "ann:1 bob:reserved cy:reserved", submits("cy", all)),
 		}},
 	}
 }
@@ -366,7 +352,7 @@ func driverReservationExamples() map[string]example {
 	protected := driverWith(1)
 	protected.Queue = "safe"
 	return map[string]example{
-		"rule 12/application of a driver": {1, 8, "", []moment{
+		"rule 11/application of a driver": {1, 8, "", []moment{
 			atMinute(0, "ann1:1 bob:4", submits("ann1", driverWith(1)), submits("bob", batchWith(4))),
 			atMinute(1, "ann1:1 bob:4 ann2:reserved", submits("ann2", batchWith(8))),
 			atMinute(2, "ann1:1 bob:4 ann2:reserved ann3:reserved", registers("ann3", "ann1", batchWith(6))),
@@ -390,7 +376,7 @@ func driverReservationExamples() map[string]example {
 			atMinute(1, "bob1:1 ann:4 bob2:reserved", submits("bob2", batchWith(7))),
 			atMinute(10, "bob1:1 ann:4 bob2:reserved cy:1", submits("cy", driverWith(1))),
 			atMinute(11, "bob1:1 bob2:reserved cy:1", succeeds("ann")),
-			atMinute(12, "bob1:1 bob2:reserved cy:1 dee:waits", submits("dee", driverWith(1))),
+			atMinute(12, "bob1:1 bob2:reserved cy:1 dee:reserved", submits("dee", driverWith(1))),
 		}},
 	}
 }

@@ -63,9 +63,6 @@ type Planner struct {
 	waits      map[model.JobID]*wait // nil until the first full read of the view
 	waitCounts map[model.Tenant]int  // how many waits each tenant has
 	fullReads  uint64                // counts the calls of observeAll
-	// lastReservedTick has the start of each tenant's latest reservation. It is not part of a wait, because
-	// a job array's wait ends and begins anew with each index that starts.
-	lastReservedTick map[model.Tenant]int64
 }
 
 // Pass runs one scheduling pass with ix, and notes which work waits.
@@ -120,7 +117,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 			w.searched = false // the next wave starts from the beginning
 		}
 	}
-	grants, nextGrantAt := p.grantReservations(search, due, reservations)
+	grants, overdueAt := search.grantReservations(due, reservations)
 	p.Closed = search.closed
 
 	// Closures end as time passes, and a pass must follow when one has ended. So they need the next wave
@@ -129,7 +126,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	if !finished || hadClosures || len(p.Closed) > 0 {
 		wakeAt = p.NotBefore
 	}
-	return slices.Concat(claims, releases, grants), sooner(wakeAt, nextGrantAt)
+	return slices.Concat(claims, releases, grants), sooner(wakeAt, overdueAt)
 }
 
 // sooner returns the earlier of two ticks, where 0 means never.

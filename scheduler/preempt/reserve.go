@@ -13,10 +13,6 @@ import (
 // Reservation is a demand that may preempt the processes that started after its ReservedTick.
 type Reservation struct {
 	fairshare.Demand
-	// Stalled is set if it may wait for ever, because a limit or work that need not end is in its way.
-	// It then does not keep other work from getting a reservation.
-	Stalled bool
-
 	shape shape
 }
 
@@ -46,7 +42,7 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 		}
 		req, ok := s.reservableRequest(id)
 		if ok && req.CannotRun {
-			waiting = append(waiting, Reservation{Demand: req.Demand, Stalled: s.isStalled(req), shape: req.shape()})
+			waiting = append(waiting, Reservation{Demand: req.Demand, shape: req.shape()})
 			s.closeWorkersFor(req)
 			continue
 		}
@@ -57,6 +53,60 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 		releases = append(releases, model.Claim{Claimant: id, Release: true})
 	}
 	return waiting, releases
+}
+
+// maxReservations bounds the reservations of one tenant, each of which visits all workers in each wave.
+const maxReservations = 8
+
+// grantReservations returns the claims that start new reservations, for due work that found no claim in this wave.
+// A tenant gets at most one in a wave, so that its older job has the older reservation. current has the existing
+// reservations, and overdueAt is the tick at which the next of them becomes overdue, or 0.
+func (s *Search) grantReservations(
+	due map[model.Tenant][]*wait, current []Reservation,
+) (grants []model.Claim, overdueAt int64) {
+	reserved := make(map[model.Tenant][]Reservation)
+	for _, r := range current {
+		if s.hasClaim[r.Claimant] {
+			continue // it has just succeeded
+		}
+		reserved[r.Tenant] = append(reserved[r.Tenant], r)
+		if at := r.ReservedTick + fairshare.OverdueMs; at > s.v.Tick() {
+			overdueAt = sooner(overdueAt, at)
+		}
+	}
+	for tenant, waits := range due {
+		if id, ok := s.nextToReserve(waits, reserved[tenant]); ok {
+			grants = append(grants, model.Claim{Claimant: id, Reserve: true})
+		}
+	}
+	slices.SortFunc(grants, func(a, b model.Claim) int { return cmp.Compare(a.Claimant, b.Claimant) })
+	return grants, overdueAt
+}
+
+// nextToReserve returns a tenant's first waiting job that cannot run, and differs in shape or kind from each of the
+// tenant's own reservations.
+//
+// If Ann's job for the whole cluster waits for her driver to end, her next job of that size would wait just as long.
+// But the driver's application has another shape, and so gets a reservation too.
+func (s *Search) nextToReserve(waits []*wait, own []Reservation) (model.JobID, bool) {
+	if len(own) >= maxReservations {
+		return "", false
+	}
+	slices.SortFunc(waits, compareWaits)
+	for _, w := range waits {
+		if s.hasClaim[w.id] || w.reservedTick > 0 || !w.cannotRun {
+			continue
+		}
+		req, ok := s.reservableRequest(w.id)
+		// The kind counts, because shielded work restrains only reservations of its own kind.
+		waitsAlike := func(r Reservation) bool {
+			return r.shape == req.shape() && s.trial.Job(r.Claimant).Spec.Kind == s.trial.Job(w.id).Spec.Kind
+		}
+		if ok && req.CannotRun && !slices.ContainsFunc(own, waitsAlike) {
+			return w.id, true
+		}
+	}
+	return "", false
 }
 
 // reservableRequest returns the request of a job's first profile that lacks processes, and for which a
@@ -120,18 +170,4 @@ func (s *Search) blockedByLimit(req *request) bool {
 	olderWork := func(scope model.Scope) model.Amount { return s.trial.OlderWork(&req.Demand, scope) }
 	const inOtherQueues = false
 	return !s.fitsLimits(req, olderWork) || s.trial.Restrain(&req.Demand, inOtherQueues) != fairshare.Unrestrained
-}
-
-// isStalled reports whether a reservation may wait for ever, in which case the next one need not wait for
-// its turn. Only batch jobs are expected to end by themselves. If Ben reserves a whole worker on which Ann runs
-// an older batch job, he just has to wait. If she runs a service or a Spark shell there, he is stalled.
-func (s *Search) isStalled(req *request) bool {
-	if s.blockedByLimit(req) {
-		return true
-	}
-	priority := s.settings.Queue(req.Tenant.Queue).Priority
-	mayStayForEver := func(p *jobProcess) bool {
-		return p.job.Spec.Kind != model.KindBatch && !s.canPreempt(req, priority, p)
-	}
-	return s.workersThatWouldFit(req, mayStayForEver) == nil
 }

@@ -111,15 +111,11 @@ func lent(t *testing.T, old model.JobSpec) (s *cluster, anns, bens model.JobID) 
 
 func TestReservation_OneThatIsStuckDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	for delayMs, old := range map[int64]model.JobSpec{0: serviceSpec(1), 1800_000: batchSpec(1, 1)} {
+	for _, old := range []model.JobSpec{serviceSpec(1), batchSpec(1, 1)} {
 		s, _, _ := lent(t, old)
 		s.submit("cy", 1, 0)
 		dees := s.submit("dee", 7, 0)
-		if s.expect(7, "dee", 0); delayMs > 0 && s.job(dees).ReservedTick > 0 {
-			t.Error("two reservations wait for the same jobs")
-		}
-		s.tick += delayMs
-		if s.step(); s.job(dees).ReservedTick == 0 {
+		if s.expect(7, "dee", 0); s.job(dees).ReservedTick == 0 {
 			t.Errorf("dee has no reservation while ben's waits for a %s", old.Kind)
 		}
 	}
@@ -347,19 +343,6 @@ func TestReservation_OldArraysEarnNoExtraTurns(t *testing.T) {
 	dees := s.submit("dee", 4, 10)
 	if s.expect(120, "dee", 0); !s.finished(dees) {
 		t.Errorf("dee's job is %s, want it finished", s.job(dees).State)
-	}
-}
-
-func TestReservation_AServiceDoesNotEndTheTurnsOfItsQueue(t *testing.T) {
-	t.Parallel()
-	s := fairCluster(t, 1, 8)
-	s.must(setting("queue.unused.weight", "2"))
-	s.must(submitJob(serviceSpec(1)))
-	s.submit("ann", 1, 0)
-	s.expect(2, "ann", 2)
-	bens, cys := s.submit("ben", 7, 0), s.submit("cy", 7, 0)
-	if s.expect(10, "ben", 0); s.job(bens).ReservedTick == 0 || s.job(cys).ReservedTick > 0 {
-		t.Errorf("ben reserved at %d and cy at %d, want only ben", s.job(bens).ReservedTick, s.job(cys).ReservedTick)
 	}
 }
 

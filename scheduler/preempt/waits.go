@@ -2,7 +2,6 @@ package preempt
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
@@ -77,7 +76,6 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 	if p.waits == nil {
 		p.waits = make(map[model.JobID]*wait)
 		p.waitCounts = make(map[model.Tenant]int)
-		p.lastReservedTick = make(map[model.Tenant]int64)
 	}
 	p.fullReads++
 	visitContenders(v, func(job *model.Job) { p.observeJob(v, job, settings) })
@@ -86,9 +84,6 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 			p.forgetWait(id)
 		}
 	}
-	maps.DeleteFunc(p.lastReservedTick, func(_ model.Tenant, tick int64) bool {
-		return v.Tick()-tick > forgetGrantMs
-	})
 }
 
 // observeJob notes that a job waits, or forgets that it did. It waits if it lacks processes of
