@@ -133,6 +133,9 @@ type LaunchRequest struct {
 	OverheadMiB int64
 	// HeapLimitMiB bounds a Spark process's heap while it borrows idle memory. Zero keeps the heap at HeapMiB.
 	HeapLimitMiB int64
+	// FullHeapMiB is the heap of a full-size executor if the profile is elastic, and otherwise 0. A smaller executor's
+	// heap may grow as far as a full-size executor's, even without HeapLimitMiB.
+	FullHeapMiB int64
 	// LogTicket lets this worker archive the output after the record of the process is evicted.
 	LogTicket string
 }

@@ -549,7 +549,16 @@ func (s *workerSession) launch(fence wire.Fence, spec wire.LaunchSpec, e *model.
 		StopIfIsolated: policy.StopsIfIsolated,
 		LogTicket:      wire.LogTicket(s.m.View().TicketKey(), e.Worker, e.Ref()),
 		HeapLimitMiB:   heapLimitMiB(s.m.View(), &spec, e),
+		FullHeapMiB:    fullHeapMiB(s.m.View(), e),
 	}
+}
+
+// fullHeapMiB returns wire.LaunchRequest.FullHeapMiB.
+func fullHeapMiB(v *fsm.View, e *model.Executor) int64 {
+	if a, ok := v.Job(e.Job); ok && a.Profiles[e.Profile].Elastic() {
+		return a.Profiles[e.Profile].HeapMiB()
+	}
+	return 0
 }
 
 // heapLimitMiB returns wire.LaunchRequest.HeapLimitMiB. A heap borrows only where the worker can kill it in a

@@ -1391,6 +1391,7 @@ func LaunchRequestFromProto(source *v1.LaunchRequest) wire.LaunchRequest {
 		wireLaunchRequest.SparkSecret = model.Secret((*source).SparkSecret)
 		wireLaunchRequest.OverheadMiB = (*source).OverheadMib
 		wireLaunchRequest.HeapLimitMiB = (*source).HeapLimitMib
+		wireLaunchRequest.FullHeapMiB = (*source).FullHeapMib
 		wireLaunchRequest.LogTicket = (*source).LogTicket
 	}
 	return wireLaunchRequest
@@ -1415,6 +1416,7 @@ func LaunchRequestToProto(source wire.LaunchRequest) *v1.LaunchRequest {
 	clusterv1LaunchRequest.LogTicket = source.LogTicket
 	clusterv1LaunchRequest.HeapLimitMib = source.HeapLimitMiB
 	clusterv1LaunchRequest.Generation = source.Generation
+	clusterv1LaunchRequest.FullHeapMib = source.FullHeapMiB
 	return &clusterv1LaunchRequest
 }
 

@@ -147,7 +147,7 @@ func classCacheOptions(path string) []string {
 
 // canShareClasses reports whether a JVM can use the installation's class cache.
 func canShareClasses(j jvmSpec, siteOptions []string) bool {
-	return len(j.classPath) == 0 && j.heapMiB <= maxClassCacheHeapMiB &&
+	return len(j.classPath) == 0 && j.configuredHeapMiB() <= maxClassCacheHeapMiB &&
 		!slices.ContainsFunc(slices.Concat(siteOptions, j.options), func(opt string) bool {
 			cacheOption := strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")
 			return strings.HasPrefix(opt, "-Xshare") || cacheOption

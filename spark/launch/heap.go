@@ -10,6 +10,9 @@ import (
 // A heap may borrow idle memory, so that one skewed key does not kill a job on an almost empty host (ADR 0031).
 // -Xmx is then above the request, while Spark's memory pool and the collector stay at the request. The heap
 // grows only if its live data does not fit, and shrinks afterwards.
+//
+// An executor with fewer cores than its profile has a smaller request, but always the -Xmx of a full-size executor,
+// because a broadcast table or a model takes as much heap for one task as for four.
 
 // heapGrowth is how many times its request a heap may grow to.
 const heapGrowth = 4
@@ -29,12 +32,16 @@ var tunesHeap = regexp.MustCompile(`-Xm[snx]|(^|\s)@|-XX:\+?(` +
 	`AggressiveHeap|AlwaysPreTouch|UseLargePages|Flags=|VMOptionsFile=)`)
 
 // heapOptions size the heap. chosen holds the options of the application and the installation. If they tune the
-// heap, it stays fixed. heapOptions adds heapBytesVar to j.env.
+// heap, it gets only its configured size. heapOptions adds heapBytesVar to j.env.
 func (j jvmSpec) heapOptions(chosen []string) []string {
 	j.env[heapBytesVar] = strconv.FormatInt(j.heapMiB<<20, 10) // also for a fixed heap, whose driver may borrow
 	ceilingMiB := j.heapCeilingMiB()
 	if ceilingMiB <= j.heapMiB || slices.ContainsFunc(chosen, tunesHeap.MatchString) {
-		return []string{fmt.Sprintf("-Xmx%dM", j.heapMiB)}
+		options := []string{fmt.Sprintf("-Xmx%dM", j.configuredHeapMiB())}
+		if j.heapMiB < j.configuredHeapMiB() {
+			options = append(options, poolOption)
+		}
+		return options
 	}
 	return []string{
 		fmt.Sprintf("-Xmx%dM", ceilingMiB),
@@ -57,9 +64,13 @@ func youngMiB(heapMiB int64) int64 {
 
 // heapCeilingMiB returns the size to which the heap may grow.
 func (j jvmSpec) heapCeilingMiB() int64 {
-	ceiling := min(heapGrowth*j.heapMiB, j.heapLimitMiB)
-	if j.heapMiB <= maxClassCacheHeapMiB { // beyond it, every object would be larger, and classes would not be shared
+	configured := j.configuredHeapMiB()
+	ceiling := min(heapGrowth*configured, j.heapLimitMiB)
+	if configured <= maxClassCacheHeapMiB { // beyond it, every object would be larger, and classes would not be shared
 		ceiling = min(ceiling, maxClassCacheHeapMiB)
 	}
-	return ceiling
+	return max(ceiling, configured)
 }
+
+// configuredHeapMiB returns spark.executor.memory or spark.driver.memory.
+func (j jvmSpec) configuredHeapMiB() int64 { return max(j.heapMiB, j.fullHeapMiB) }

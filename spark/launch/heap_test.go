@@ -3,6 +3,7 @@ package launch
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -73,5 +74,27 @@ func TestProcess_ChosenHeapOptionsKeepTheHeapFixed(t *testing.T) {
 				t.Errorf("%+v: got %q, %v; want a fixed heap", c, p.Argv, err)
 			}
 		}
+	}
+}
+
+func TestProcess_SmallerExecutorMayGrowLikeAFullOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		option   string
+		limitMiB int64
+		want     []string
+	}{
+		"borrows":         {"-Da", 1 << 20, []string{"-Xmx16384M", "-Xms1024M", poolOption}},
+		"without cgroups": {"-Da", 0, []string{"-Xmx4096M", "-Xms1024M", poolOption}},
+		"a tuned heap":    {"-Xms3g", 1 << 20, []string{"-Xmx4096M", poolOption, "-Xms3g"}},
+	} {
+		o := executorAndDriver(c.option, "")[0]
+		o.MemoryMiB, o.FullHeapMiB, o.HeapLimitMiB = 1024, 4096, c.limitMiB
+		p, err := testInstallation().Process(o, Node{}, testPaths())
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := slices.DeleteFunc(p.Argv, func(arg string) bool { return !strings.HasPrefix(arg, "-Xm") && arg != poolOption })
+		diff(t, name, got, c.want)
+		diff(t, name+": the pool's base", p.Env[heapBytesVar], fmt.Sprint(1<<30))
 	}
 }

@@ -23,6 +23,7 @@ const maxConfBytes = 1 << 20
 type jvmSpec struct {
 	classPath, libraryPath, options []string
 	heapMiB, heapLimitMiB           int64    // as in wire.LaunchRequest
+	fullHeapMiB                     int64    // likewise
 	env                             Env      // on top of Installation.Env
 	defaults                        []string // options that the java-opts file and options override
 	authenticates                   bool     // the process has a Spark secret

@@ -1555,7 +1555,9 @@ type LaunchRequest struct {
 	// Bounds a Spark process's heap while it borrows idle memory. Zero keeps the heap fixed.
 	HeapLimitMib int64 `protobuf:"varint,17,opt,name=heap_limit_mib,json=heapLimitMib,proto3" json:"heap_limit_mib,omitempty"`
 	// That of the owner's latest removal, or 0.
-	Generation    int64 `protobuf:"varint,18,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation int64 `protobuf:"varint,18,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The heap of a full-size Spark executor, if this one may be smaller. Otherwise 0.
+	FullHeapMib   int64 `protobuf:"varint,19,opt,name=full_heap_mib,json=fullHeapMib,proto3" json:"full_heap_mib,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1705,6 +1707,13 @@ func (x *LaunchRequest) GetHeapLimitMib() int64 {
 func (x *LaunchRequest) GetGeneration() int64 {
 	if x != nil {
 		return x.Generation
+	}
+	return 0
+}
+
+func (x *LaunchRequest) GetFullHeapMib() int64 {
+	if x != nil {
+		return x.FullHeapMib
 	}
 	return 0
 }
@@ -2524,7 +2533,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\x12*\n" +
 	"\x11failed_timeout_ms\x18\b \x01(\x03R\x0ffailedTimeoutMs\"\x1d\n" +
 	"\tReportAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xda\x05\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xfe\x05\n" +
 	"\rLaunchRequest\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
 	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x121\n" +
@@ -2547,7 +2556,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x0eheap_limit_mib\x18\x11 \x01(\x03R\fheapLimitMib\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x12 \x01(\x03R\n" +
-	"generation\x1aZ\n" +
+	"generation\x12\"\n" +
+	"\rfull_heap_mib\x18\x13 \x01(\x03R\vfullHeapMib\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xf1\x02\n" +
