@@ -34,6 +34,7 @@ func (x *Explainer) borrowedMemory(j *model.Job) []api.WhyReason {
 	case e != nil && e.Profile != model.ProfileDefault: // Spark's settings size only the default profile
 		return most.remark(who, fmt.Sprintf("resource profile %d with a memory of ", e.Profile))
 	case j.Spec.Kind == model.KindSpark:
+		most.configuredMiB = j.Spec.Profile.HeapMiB()
 		return most.remark(who, "spark.executor.memory=")
 	case j.Spec.SparkSubmit || j.LatestEventLog != "": // the history keeps only the latter
 		return most.remark(who, "spark.driver.memory=")
@@ -46,6 +47,8 @@ type borrower struct {
 	allocatedMiB int64
 	mib          int64           // beyond the allocation
 	running      *model.Executor // nil if it has exited
+	// configuredMiB is the setting's present value, which a smaller executor's peak can be below. Advice never lowers it.
+	configuredMiB int64
 }
 
 func (x *Explainer) borrowerOf(e *model.Executor) borrower {
@@ -62,7 +65,7 @@ func (b borrower) remark(who, setting string) []api.WhyReason {
 	}
 	const step = 256
 	peakMiB := b.allocatedMiB + b.mib
-	enough := model.FormatMemory((peakMiB + step - 1) / step * step)
+	enough := model.FormatMemory((max(peakMiB, b.configuredMiB) + step - 1) / step * step)
 	what := fmt.Sprintf("borrowed %d MiB of idle memory", b.mib)
 	if b.running != nil {
 		what = fmt.Sprintf("uses %d MiB of memory, which is %d MiB", peakMiB, b.mib)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -114,5 +115,22 @@ func TestExplain_MemoryOfARunningDriver(t *testing.T) {
 	s.drivers[0].HistoryOf = "app-1"
 	if got := x.Job(s.drivers[0]).Text; strings.Contains(got, "beyond") {
 		t.Errorf("got %q for a History Server, want no advice", got)
+	}
+}
+
+func TestExplain_AdviceForASmallerExecutorStartsFromTheFullHeap(t *testing.T) {
+	s := newState()
+	s.worker("w1", 2, 8192, 0)
+	a := s.app("app-1", 1, 1, 2048)
+	s.run(a, "w1", 1, model.ExecutorRunning)
+	a.Spec.Kind, a.Spec.Profile = model.KindSpark, model.Profile{Cores: 4, MinCores: 1, MemoryMiB: 8192}
+	a.Profiles[0] = a.Spec.Profile
+	a.Finished = []*model.Executor{{Cores: 1, MemoryMiB: 2048, Reason: diagnose.HeapRemedy}}
+	x := New(s, Options{UsedMemoryMiB: func(*model.Executor) int64 { return 3072 }})
+	got := join(x.borrowedMemory(a)) + withHeapRemedy(api.Why{Text: diagnose.HeapRemedy}, a).Text
+	for _, want := range []string{"spark.executor.memory=8g would reserve enough", "raise spark.executor.memory from 8g"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -33,6 +33,9 @@ func withHeapRemedy(why api.Why, apps ...*model.Job) api.Why {
 		}
 		e := a.Finished[i]
 		remedy := heapRemedy(e.Cores, e.MemoryMiB-a.Profiles[e.Profile].Overhead.MiB())
+		if p := a.Profiles[e.Profile]; p.Elastic() { // even a smaller executor could use the full heap
+			remedy = heapRemedy(e.Cores, p.HeapMiB())
+		}
 		why.Text = strings.ReplaceAll(why.Text, diagnose.HeapRemedy, remedy)
 		for j, r := range why.Reasons {
 			why.Reasons[j].Text = strings.ReplaceAll(r.Text, diagnose.HeapRemedy, remedy)
