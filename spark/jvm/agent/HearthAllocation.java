@@ -19,6 +19,7 @@ import org.apache.spark.api.plugin.*;
  *   <li>HearthSmallWrites keeps a tiny table in few files.
  *   <li>HearthBarrierGate lets barrier stages run.
  *   <li>HearthStateKeeper keeps the executors that hold the state of a stream.
+ *   <li>HearthIdleClock keeps smaller executors that Hearth would only replace.
  * </ul>
  */
 public class HearthAllocation implements SparkPlugin, DriverPlugin {
@@ -86,6 +87,7 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
       // Without the pacer, even a tiny job would ask for many executors for its many partitions.
       HearthPacer.install(context, manager, parallelism, timer);
       parallelism.install();
+      HearthIdleClock.install(context, manager, timer);
     } catch (Throwable e) {
       warn(e);
     }

@@ -89,25 +89,25 @@ public class HearthBarrierGate extends SparkConf {
   private void requestExecutors() {
     Growth growth = new Growth(context, manager);
     if (HearthReflection.calledBy(COUNTS_ONCE)) {
-      int all = Math.max(parallelism.cores() / original.getInt("spark.executor.cores", 1), 1);
+      int all = Math.max(parallelism.cores(), 1);
       synchronized (Growth.class) { // an earlier stage's Growth must not lower the minimum now
-        growth.request(all);
-        awaitExecutors(all);
+        growth.request(HearthCores.toExecutors(context, all));
+        awaitCores(all);
       }
     }
     timer.schedule(growth, COUNT_MS);
   }
 
   /** Blocks Spark's DAG scheduler, which executors do not need in order to register. */
-  private void awaitExecutors(int wanted) {
+  private void awaitCores(int wanted) {
     int most = 0;
     for (long quietMs = 0; quietMs < ARRIVAL_MS && !context.isStopped(); quietMs += POLL_MS) {
-      int executors = manager.executorMonitor().executorCount();
-      if (executors >= wanted) {
+      int cores = HearthCores.registered(context);
+      if (cores >= wanted) {
         return;
       }
-      if (executors > most) {
-        most = executors;
+      if (cores > most) {
+        most = cores;
         quietMs = 0;
       }
       LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(POLL_MS));
@@ -120,9 +120,9 @@ public class HearthBarrierGate extends SparkConf {
   }
 
   /**
-   * Doubles the executors while a barrier stage has too few slots, because Spark reveals its size
-   * only in a log message. They are idle until the last one has started, so dynamic allocation's
-   * minimum rises for that long.
+   * Doubles the cores while a barrier stage has too few slots, because Spark reveals its size only
+   * in a log message. The executors are idle until the last one has started, so dynamic
+   * allocation's minimum rises for that long.
    */
   static class Growth extends TimerTask {
     final SparkContext context;
@@ -147,7 +147,7 @@ public class HearthBarrierGate extends SparkConf {
       if (context.dagScheduler().barrierJobIdToNumTasksCheckFailures().isEmpty()) {
         setMinimum(least());
       } else {
-        request(Math.max(2 * manager.executorMonitor().executorCount(), 1));
+        request(Math.max(2 * HearthCores.fullExecutors(context), 1));
       }
     }
 

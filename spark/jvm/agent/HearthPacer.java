@@ -17,6 +17,7 @@ class HearthPacer extends SparkListener {
   private static final String PREFIX = "spark.dynamicAllocation.";
   private static final long TICK_MS = 200L;
 
+  private final SparkContext context;
   private final SparkConf conf;
   private final ExecutorAllocationManager manager;
   private final HearthParallelism parallelism;
@@ -26,11 +27,12 @@ class HearthPacer extends SparkListener {
   private boolean warned;
 
   private HearthPacer(
-      SparkConf conf, ExecutorAllocationManager manager, HearthParallelism parallelism) {
-    this.conf = conf;
+      SparkContext context, ExecutorAllocationManager manager, HearthParallelism parallelism) {
+    this.context = context;
+    this.conf = context.conf();
     this.manager = manager;
     this.parallelism = parallelism;
-    double tasks = conf.getInt("spark.executor.cores", 1) / conf.getDouble("spark.task.cpus", 1.0);
+    double tasks = HearthCores.perExecutor(context) / conf.getDouble("spark.task.cpus", 1.0);
     this.workload = new HearthWorkload(Math.max((int) tasks, 1));
   }
 
@@ -45,7 +47,7 @@ class HearthPacer extends SparkListener {
         || conf.contains(PREFIX + "sustainedSchedulerBacklogTimeout")) {
       return;
     }
-    final HearthPacer pacer = new HearthPacer(conf, manager, parallelism);
+    final HearthPacer pacer = new HearthPacer(context, manager, parallelism);
     pacer.setInManager("sustainedSchedulerBacklogTimeoutS", Long.valueOf(0L));
     pacer.tick();
     context.listenerBus().addToManagementQueue(pacer);
@@ -73,7 +75,7 @@ class HearthPacer extends SparkListener {
   }
 
   void tick() {
-    int executors = manager.executorMonitor().executorCount();
+    int executors = HearthCores.fullExecutors(context);
     if (executors == 0) {
       workload.awaitFirstExecutor(now());
     }

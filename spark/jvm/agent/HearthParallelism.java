@@ -80,7 +80,7 @@ public class HearthParallelism implements RpcEndpoint {
   int cores() {
     SparkConf conf = context.conf();
     long executors = conf.getInt("spark.dynamicAllocation.maxExecutors", Integer.MAX_VALUE);
-    long limit = executors * conf.getInt("spark.executor.cores", 1);
+    long limit = executors * HearthCores.perExecutor(context);
     return (int) Math.min((long) attainableCores, limit);
   }
 

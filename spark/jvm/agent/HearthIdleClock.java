@@ -1,0 +1,83 @@
+import java.util.Timer;
+import java.util.TimerTask;
+import org.apache.spark.ExecutorAllocationManager;
+import org.apache.spark.SparkContext;
+import org.apache.spark.scheduler.dynalloc.ExecutorMonitor;
+import org.apache.spark.util.SystemClock;
+
+/**
+ * The clock by which Spark measures how long executors have been idle. It stops while the
+ * application has smaller executors, and no more cores than it requests.
+ *
+ * <p>For example, one long task requests one executor of 4 cores, and gets executors of 3 cores and
+ * 1 core. Spark would release the idle executor, because two are more than one, and Hearth would
+ * replace it, once a minute.
+ */
+class HearthIdleClock extends SystemClock {
+  private static final String CLOCK = "org$apache$spark$scheduler$dynalloc$ExecutorMonitor$$clock";
+  private static final String INITIALIZING =
+      "org$apache$spark$ExecutorAllocationManager$$initializing";
+  private static final int DEFAULT_PROFILE = 0;
+  private static final long TICK_MS = 200L;
+
+  private final SparkContext context;
+  private final ExecutorAllocationManager manager;
+
+  private volatile boolean stopped;
+  private long lastNanos = System.nanoTime();
+  private long stoppedNanos;
+
+  private HearthIdleClock(SparkContext context, ExecutorAllocationManager manager) {
+    this.context = context;
+    this.manager = manager;
+  }
+
+  static void install(SparkContext context, ExecutorAllocationManager manager, Timer timer) {
+    final HearthIdleClock clock = new HearthIdleClock(context, manager);
+    clock.tick(); // an unknown release fails here, and does not end the timer
+    HearthReflection.set(manager.executorMonitor(), ExecutorMonitor.class, CLOCK, clock);
+    TimerTask tick =
+        new TimerTask() {
+          public void run() {
+            clock.tick();
+          }
+        };
+    timer.schedule(tick, TICK_MS, TICK_MS);
+  }
+
+  /** Spark reads it ten times a second. */
+  public synchronized long nanoTime() {
+    long now = System.nanoTime();
+    if (stopped) {
+      stoppedNanos += now - lastNanos;
+    }
+    lastNanos = now;
+    return now - stoppedNanos;
+  }
+
+  void tick() {
+    ExecutorMonitor monitor = manager.executorMonitor();
+    int executors = monitor.executorCount();
+    int cores = HearthCores.registered(context);
+    boolean hasSmaller = cores < executors * HearthCores.perExecutor(context);
+    boolean allRequested = HearthCores.toExecutors(context, cores) <= requested();
+    // The idle executors of another resource profile, which may hold GPUs, must still time out.
+    boolean oneProfile = monitor.executorCountWithResourceProfile(DEFAULT_PROFILE) == executors;
+    stopped = hasSmaller && allRequested && oneProfile;
+  }
+
+  /** Leaves out the initial request, which Spark withdraws only when an executor times out. */
+  private int requested() {
+    synchronized (manager) {
+      int least = ((Integer) field("minNumExecutors")).intValue();
+      Object target =
+          manager.numExecutorsTargetPerResourceProfileId().apply(Integer.valueOf(DEFAULT_PROFILE));
+      boolean initial = ((Boolean) field(INITIALIZING)).booleanValue();
+      return initial ? least : Math.max(least, ((Integer) target).intValue());
+    }
+  }
+
+  private Object field(String name) {
+    return HearthReflection.get(manager, ExecutorAllocationManager.class, name);
+  }
+}
