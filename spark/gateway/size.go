@@ -28,7 +28,8 @@ func (g *Gateway) withSize(
 		CoresMax: spec.CoresMax, MinExecutors: spec.MinExecutors, TaskCores: m.TaskCores,
 		Resources: spec.Profile.Resources, Require: spec.Require,
 	}
-	if ref, err := model.ParseExecutorRef(attempt); err == nil {
+	ownAttempt := cmp.Or(model.SparkCredential(c.token()), attempt)
+	if ref, err := model.ParseExecutorRef(ownAttempt); err == nil {
 		if driver, ok := g.cfg.App(ref.Job); ok {
 			want.Driver, want.DriverRuns = driver.Spec.Profile.Amount(driver.Spec.Profile.Cores), true
 		}
