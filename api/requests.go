@@ -74,6 +74,8 @@ type SetTargetsRequest struct {
 	// could run the application.
 	SetExcluded bool
 	Excluded    []model.WorkerID
+	// If SetInBarrier is true, InBarrier replaces model.Job.InBarrier.
+	SetInBarrier, InBarrier bool
 }
 
 // Validate checks that the IDs and totals fit in the Raft log; the FSM checks that the profiles

@@ -161,6 +161,7 @@ func samples() map[string]*replogv1.Command {
 	t.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: 1, Profile: codec.ProfileToProto(spec.Profile)}}
 	t.GetSetTargets().Kill = []int32{0}
 	t.GetSetTargets().SetExcluded, t.GetSetTargets().Excluded = true, []string{"w3"}
+	t.GetSetTargets().SetInBarrier, t.GetSetTargets().InBarrier = true, true
 	p := placement(sampleApp, "w1", 1, 1)
 	p.Resources = []*replogv1.ResourceAddresses{{Name: "gpu", Addresses: []string{"1"}}}
 	l := leave("w1", 1)

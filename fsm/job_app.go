@@ -114,6 +114,9 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 		t.watchDowntime(app, true)
 	}
 	app.Profiles, app.Targets, app.Excluded = next.Profiles, next.Targets, next.Excluded
+	if p.GetSetInBarrier() {
+		app.InBarrier = p.GetInBarrier()
+	}
 	if changed && !app.Spec.Kind.HasDriver() { // a driver scales its application all the time
 		t.auditLine(c, "set targets", string(app.ID))
 	}

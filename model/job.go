@@ -191,6 +191,9 @@ type Job struct {
 	Targets  map[int]int
 	// RaisedTick is when a driver last raised a target, or 0.
 	RaisedTick int64
+	// InBarrier is set while the tasks of a Spark barrier stage are running, as reported by the driver. The loss of one
+	// executor then restarts the whole stage, or fails the job if the stage is its last.
+	InBarrier bool
 
 	// NextExecutor is the ID of the next process. Executors count from 0 and attempts from 1. A restore skips far
 	// ahead, because workers may still run processes that the restored state does not know.

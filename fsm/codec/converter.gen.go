@@ -292,6 +292,7 @@ func JobFromProto(source *v1.Job) *model.Job {
 		modelJob.Profiles = decodeProfiles((*source).Profiles)
 		modelJob.Targets = decodeProfileCounts((*source).Targets)
 		modelJob.RaisedTick = (*source).RaisedTick
+		modelJob.InBarrier = (*source).InBarrier
 		modelJob.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelJob.Live = decodeProfileCounts((*source).Live)
 		modelJob.LiveCores = decodeInt64((*source).LiveCores)
@@ -424,6 +425,7 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.PeerReleased = (*source).PeerReleased
 		replogv1Job.LiveCores = encodeInt64((*source).LiveCores)
 		replogv1Job.RaisedTick = (*source).RaisedTick
+		replogv1Job.InBarrier = (*source).InBarrier
 		replogv1Job.ContextStopped = (*source).ContextStopped
 		replogv1Job.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Job.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs

@@ -158,6 +158,7 @@ func (s *ClusterService) KillExecutors(ctx context.Context, call rpc.CallInfo, r
 // SetTargets sets the target executor count of the given profiles.
 func (s *ClusterService) SetTargets(ctx context.Context, call rpc.CallInfo, req api.SetTargetsRequest) error {
 	cmd := &replogv1.SetTargets{App: string(req.App), Token: req.Token.Reveal(), SetExcluded: req.SetExcluded}
+	cmd.SetInBarrier, cmd.InBarrier = req.SetInBarrier, req.InBarrier
 	for _, id := range req.Excluded {
 		cmd.Excluded = append(cmd.Excluded, string(id))
 	}

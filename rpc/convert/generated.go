@@ -2059,6 +2059,8 @@ func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequ
 				apiSetTargetsRequest.Excluded[i] = model.WorkerID((*source).Excluded[i])
 			}
 		}
+		apiSetTargetsRequest.SetInBarrier = (*source).SetInBarrier
+		apiSetTargetsRequest.InBarrier = (*source).InBarrier
 	}
 	return apiSetTargetsRequest
 }
@@ -2087,6 +2089,8 @@ func SetTargetsRequestToProto(source api.SetTargetsRequest) *v1.SetTargetsReques
 			clusterv1SetTargetsRequest.Excluded[i] = string(source.Excluded[i])
 		}
 	}
+	clusterv1SetTargetsRequest.SetInBarrier = source.SetInBarrier
+	clusterv1SetTargetsRequest.InBarrier = source.InBarrier
 	return &clusterv1SetTargetsRequest
 }
 

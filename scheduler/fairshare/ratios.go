@@ -59,6 +59,8 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 		return d.CannotRun && gained.isMinClaim
 	case tr.priority(d.Tenant) > tr.priority(tenant):
 		return true
+	case job.InBarrier && !tr.barrierYields(job.Tenant(), d.Tenant):
+		return false
 	case d.sharesWith(job):
 		return ef.ownJobYields(d, gained, victim)
 	}

@@ -9,16 +9,38 @@ func (d *Demand) sharesWith(job *model.Job) bool {
 
 // mustShare reports whether a reservation gives the claimant no right to the executors of a Spark job, so that it gets
 // only its share of them. Reservations are for work that is too large for ratios, and a Spark job that needs no more
-// than the other's smallest executor is not. A driver must leave its tenant's jobs the executors that let them finish.
+// than the other's smallest executor is not. A driver must leave its tenant's jobs the executors that let them finish,
+// and no Spark job may end a barrier stage of its own tenant.
 func (d *Demand) mustShare(job *model.Job) bool {
 	if !d.Spark || !job.IsSparkApp() {
 		return false
 	}
-	if model.IsDriver(d.Claimant) && job.Tenant() == d.Tenant {
+	sparesOwnJobs := model.IsDriver(d.Claimant) || job.InBarrier
+	if sparesOwnJobs && job.Tenant() == d.Tenant {
 		return true
 	}
 	size := job.Spec.Profile
 	return size.Elastic() && size.Amount(size.MinCores).Covers(d.MinClaim())
+}
+
+// barrierYields reports whether ratios may preempt the owner's jobs that are in a barrier stage: only for another
+// tenant, and only if those jobs alone exceed the owner's level. They count together, or more jobs would gain cores.
+func (tr *Trial) barrierYields(owner, claimant model.Tenant) bool {
+	if tr.inBarrier == nil {
+		tr.inBarrier = make(map[model.Tenant][]model.JobID)
+		tr.state.ActiveApps(func(app *model.Job) bool {
+			if app.InBarrier {
+				tr.inBarrier[app.Tenant()] = append(tr.inBarrier[app.Tenant()], app.ID)
+			}
+			return true
+		})
+	}
+	var held model.Amount
+	for _, id := range tr.inBarrier[owner] {
+		held.Cores += tr.Job(id).LiveCores
+		held.MemoryMiB += tr.Job(id).MemoryGrantedMiB
+	}
+	return owner != claimant && tr.ratio(owner, held).Dominant > 1
 }
 
 // ownJobYields is rule 7 between two Spark jobs of one tenant: the victim's job must keep at least the cores that the

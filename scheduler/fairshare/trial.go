@@ -49,6 +49,8 @@ type Trial struct {
 	shielded map[shieldKey]model.Amount   // of processes and holds
 	cloned   map[model.JobID]bool         // the jobs of which the trial has its own copy; see editJob
 	byStart  map[model.Scope][]subtotal   // cache of subtotalsByStart
+
+	inBarrier map[model.Tenant][]model.JobID // cache of barrierYields
 }
 
 // NewTrial returns a trial without claims. The state must not change while the trial is in use.

@@ -230,7 +230,7 @@ func (s *Search) lossOf(victim *model.Executor) loss {
 		return noLoss
 	case model.IsDriver(victim.Job):
 		return wholeJob
-	case model.BreaksGang(s.trial.Job(victim.Job), victim.Profile, 1):
+	case model.BreaksGang(s.trial.Job(victim.Job), victim.Profile, 1), s.trial.Job(victim.Job).InBarrier:
 		return wholeGang
 	}
 	return oneExecutor

@@ -233,9 +233,20 @@ func targetsOf(targets []message.Target, defaults model.Profile) (req api.SetTar
 	return req, excess
 }
 
+// HearthBarrierReporter.java sends these in place of an executor ID, because KillExecutors is the only request with
+// free text that Spark routes to the current master.
+const (
+	barrierStarted = "hearth-barrier-started"
+	barrierEnded   = "hearth-barrier-ended"
+)
+
 func (l *link) killExecutors(ctx context.Context, ids []string) error {
 	req := api.SetTargetsRequest{App: l.id, Token: l.token}
 	for _, id := range ids {
+		if id == barrierStarted || id == barrierEnded {
+			req.SetInBarrier, req.InBarrier = true, id == barrierStarted
+			continue
+		}
 		n, err := strconv.Atoi(id)
 		if err != nil {
 			return fmt.Errorf("kill executor %q of %s: executor IDs are numbers", id, l.id)

@@ -213,3 +213,27 @@ func TestSimSpark_DriverLearnsTheCoresThatItMayGet(t *testing.T) {
 		}
 	})
 }
+
+func TestSimSpark_BarrierReportOutlivesAFailover(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		w := largeSparkWorker(t, c, map[string]string{model.SettingPolicy: "fair"})
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", Profile: message.Profile{MemoryMiB: 1024}}, c.Masters()...)
+		defer d.close()
+		app := d.awaitApp(time.Second)
+		if got := w.Next("an executor's launch", testcluster.IsLaunch).Launch.FullHeapMiB; got != 11200 {
+			t.Errorf("got a full heap of %d MiB, want 11200", got)
+		}
+		send := func(id string, want bool) {
+			t.Helper()
+			acked := d.askMaster(sparktest.KillExecutors(string(app), id))
+			if a, _ := c.View().Job(app); !acked || a.InBarrier != want {
+				t.Errorf("%s: got the ack %t and InBarrier %t, want %t", id, acked, a.InBarrier, want)
+			}
+		}
+		send("hearth-barrier-started", true)
+		c.KillMaster(d.primary())
+		d.await(30*time.Second, "MasterChanged")
+		send("0", true)
+		send("hearth-barrier-ended", false)
+	})
+}

@@ -395,8 +395,11 @@ type SetTargetsRequest struct {
 	Profiles map[int64]*Profile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Kill     []int64                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
 	// If set, excluded replaces the list of workers on which the driver wants no new executors.
-	SetExcluded   bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
-	Excluded      []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	SetExcluded bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
+	Excluded    []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	// If set, in_barrier says whether the tasks of a Spark barrier stage are running.
+	SetInBarrier  bool `protobuf:"varint,52,opt,name=set_in_barrier,json=setInBarrier,proto3" json:"set_in_barrier,omitempty"`
+	InBarrier     bool `protobuf:"varint,53,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,6 +481,20 @@ func (x *SetTargetsRequest) GetExcluded() []string {
 		return x.Excluded
 	}
 	return nil
+}
+
+func (x *SetTargetsRequest) GetSetInBarrier() bool {
+	if x != nil {
+		return x.SetInBarrier
+	}
+	return false
+}
+
+func (x *SetTargetsRequest) GetInBarrier() bool {
+	if x != nil {
+		return x.InBarrier
+	}
+	return false
 }
 
 type AwaitLeaderRequest struct {
@@ -4381,7 +4398,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x14KillExecutorsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x03R\texecutors\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xbc\x03\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x81\x04\n" +
 	"\x11SetTargetsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12H\n" +
@@ -4389,7 +4406,10 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bprofiles\x18\x04 \x03(\v22.hearth.cluster.v1.SetTargetsRequest.ProfilesEntryR\bprofiles\x12\x12\n" +
 	"\x04kill\x18\x05 \x03(\x03R\x04kill\x12!\n" +
 	"\fset_excluded\x182 \x01(\bR\vsetExcluded\x12\x1a\n" +
-	"\bexcluded\x183 \x03(\tR\bexcluded\x1a9\n" +
+	"\bexcluded\x183 \x03(\tR\bexcluded\x12$\n" +
+	"\x0eset_in_barrier\x184 \x01(\bR\fsetInBarrier\x12\x1d\n" +
+	"\n" +
+	"in_barrier\x185 \x01(\bR\tinBarrier\x1a9\n" +
 	"\vTotalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01\x1aW\n" +

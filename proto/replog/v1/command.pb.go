@@ -2264,8 +2264,11 @@ type SetTargets struct {
 	Profiles []*NumberedProfile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty"` // new profiles
 	Kill     []int32                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
 	// If set, excluded replaces the workers that the driver has excluded.
-	SetExcluded   bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
-	Excluded      []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	SetExcluded bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
+	Excluded    []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	// If set, in_barrier says whether the tasks of a Spark barrier stage are running.
+	SetInBarrier  bool `protobuf:"varint,52,opt,name=set_in_barrier,json=setInBarrier,proto3" json:"set_in_barrier,omitempty"`
+	InBarrier     bool `protobuf:"varint,53,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2350,20 @@ func (x *SetTargets) GetExcluded() []string {
 		return x.Excluded
 	}
 	return nil
+}
+
+func (x *SetTargets) GetSetInBarrier() bool {
+	if x != nil {
+		return x.SetInBarrier
+	}
+	return false
+}
+
+func (x *SetTargets) GetInBarrier() bool {
+	if x != nil {
+		return x.InBarrier
+	}
+	return false
 }
 
 // Starts executors and driver attempts. Placements are validated independently, in order.
@@ -4035,7 +4052,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vRevokeToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
 	"\vRecordAudit\x121\n" +
-	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xfe\x01\n" +
+	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xc3\x02\n" +
 	"\n" +
 	"SetTargets\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
@@ -4044,7 +4061,10 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bprofiles\x18\x04 \x03(\v2!.hearth.replog.v1.NumberedProfileR\bprofiles\x12\x12\n" +
 	"\x04kill\x18\x05 \x03(\x05R\x04kill\x12!\n" +
 	"\fset_excluded\x182 \x01(\bR\vsetExcluded\x12\x1a\n" +
-	"\bexcluded\x183 \x03(\tR\bexcluded\"M\n" +
+	"\bexcluded\x183 \x03(\tR\bexcluded\x12$\n" +
+	"\x0eset_in_barrier\x184 \x01(\bR\fsetInBarrier\x12\x1d\n" +
+	"\n" +
+	"in_barrier\x185 \x01(\bR\tinBarrier\"M\n" +
 	"\x0ePlaceExecutors\x12;\n" +
 	"\n" +
 	"placements\x18\x01 \x03(\v2\x1b.hearth.replog.v1.PlacementR\n" +

@@ -2563,6 +2563,7 @@ type Job struct {
 	PeerReleased bool  `protobuf:"varint,37,opt,name=peer_released,json=peerReleased,proto3" json:"peer_released,omitempty"`
 	LiveCores    int64 `protobuf:"varint,88,opt,name=live_cores,json=liveCores,proto3" json:"live_cores,omitempty"`
 	RaisedTick   int64 `protobuf:"varint,89,opt,name=raised_tick,json=raisedTick,proto3" json:"raised_tick,omitempty"`
+	InBarrier    bool  `protobuf:"varint,90,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
@@ -2865,6 +2866,13 @@ func (x *Job) GetRaisedTick() int64 {
 		return x.RaisedTick
 	}
 	return 0
+}
+
+func (x *Job) GetInBarrier() bool {
+	if x != nil {
+		return x.InBarrier
+	}
+	return false
 }
 
 func (x *Job) GetContextStopped() bool {
@@ -6420,7 +6428,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xac\x10\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xcb\x10\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6462,7 +6470,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"live_cores\x18X \x01(\x03R\tliveCores\x12\x1f\n" +
 	"\vraised_tick\x18Y \x01(\x03R\n" +
-	"raisedTick\x12'\n" +
+	"raisedTick\x12\x1d\n" +
+	"\n" +
+	"in_barrier\x18Z \x01(\bR\tinBarrier\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +

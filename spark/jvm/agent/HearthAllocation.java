@@ -18,6 +18,7 @@ import org.apache.spark.api.plugin.*;
  *   <li>HearthPacer gives a large stage all its executors at once, and a tiny one no second.
  *   <li>HearthSmallWrites keeps a tiny table in few files.
  *   <li>HearthBarrierGate lets barrier stages run.
+ *   <li>HearthBarrierReporter protects them from preemption, also without dynamic allocation.
  *   <li>HearthStateKeeper keeps the executors that hold the state of a stream.
  *   <li>HearthIdleClock keeps smaller executors that Hearth would only replace.
  * </ul>
@@ -75,11 +76,15 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
 
   /** Spark calls this last in the constructor of SparkContext, and so before the first job. */
   public void registerMetrics(String app, PluginContext unused) {
-    if (parallelism == null) {
+    if (!context.master().startsWith("spark://")) {
       return;
     }
     timer = new Timer("hearth-allocation", true);
     try {
+      HearthBarrierReporter.install(context, timer);
+      if (parallelism == null) {
+        return;
+      }
       ExecutorAllocationManager manager =
           (ExecutorAllocationManager) context.executorAllocationManager().get();
       context.listenerBus().addToManagementQueue(new HearthStateKeeper(manager.executorMonitor()));

@@ -1,4 +1,5 @@
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import org.apache.spark.SparkConf;
 
 /**
@@ -36,6 +37,16 @@ class HearthReflection {
     } catch (ReflectiveOperationException e) {
       throw new IllegalStateException(e);
     }
+  }
+
+  /** Finds a public method by its name alone, because parameter types differ between releases. */
+  static Method method(Object object, String name) {
+    for (Method method : object.getClass().getMethods()) {
+      if (method.getName().equals(name)) {
+        return method;
+      }
+    }
+    throw new IllegalStateException("no method " + name);
   }
 
   /** Reports whether the "class.method" of a caller on this thread contains one of the texts. */
