@@ -19,7 +19,7 @@ type Profile struct {
 	Overhead  Overhead
 	Resources map[string]int // number of addresses by resource name
 	// MinCores is set if Hearth has chosen the cores of a Spark application's default profile, which is then Elastic.
-	// It is the cores of one task. FixedHeap is set with it if the user has named the heap, which then never shrinks.
+	// FixedHeap is set with it if the user has named the heap, which then never shrinks.
 	MinCores  int
 	FixedHeap bool
 }

@@ -55,7 +55,7 @@ func (g *Gateway) withSize(
 		return spec
 	}
 	profile.Cores = size.Cores
-	profile = want.MakeElastic(profile, defaults)
+	profile = site.MakeElastic(want, profile, defaults)
 	spec = spec.Clone()
 	spec.Profile, spec.Spark.Sizing = profile, defaults.Describe(profile)
 	if defaults.Dynamic && spec.MinExecutors > 1 {

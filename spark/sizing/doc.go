@@ -11,5 +11,5 @@
 //  3. A program can still set properties in code, and workers come and go. So the gateway chooses again when the
 //     driver registers (Site.Revise), and its choice is final.
 //
-// Cores that Hearth has chosen are a maximum, so the scheduler may start smaller executors (Request.MakeElastic).
+// Cores that Hearth has chosen are a maximum, so the scheduler may start smaller executors (Site.MakeElastic).
 package sizing

@@ -48,10 +48,22 @@ type Request struct {
 
 // MakeElastic returns p as a maximum (see model.Profile.Elastic) if Hearth has chosen its cores. p and d are what
 // Revise has returned for r.
-func (r Request) MakeElastic(p model.Profile, d Defaults) model.Profile {
+//
+// A named heap or overhead does not shrink, so the cores stop shrinking where they would take much more than their
+// part of a worker's memory. Two executors with one core and 16 GiB would otherwise fill a worker of 8 cores for good.
+func (s Site) MakeElastic(r Request, p model.Profile, d Defaults) model.Profile {
+	if !r.mayShrink(d) {
+		return p
+	}
+	const sparksDefaultMiB = model.MinHeapMiB + 384 // with the overhead
+	perCoreMiB := max(typical(s.suitable(r), memoryPerCore)*3/2, sparksDefaultMiB)
 	taskCores := max(r.TaskCores, 1)
-	if r.mayShrink(d) && p.Cores > taskCores && p.Cores%taskCores == 0 {
-		p.MinCores, p.FixedHeap = taskCores, d.HeapMiB == 0
+	for cores := taskCores; cores < p.Cores; cores += taskCores {
+		elastic := p
+		elastic.MinCores, elastic.FixedHeap = cores, d.HeapMiB == 0
+		if p.Cores%cores == 0 && elastic.Smallest().MemoryMiB <= int64(cores)*perCoreMiB {
+			return elastic
+		}
 	}
 	return p
 }
@@ -85,7 +97,7 @@ func (s Site) Revise(r Request, earlier Defaults) (Size, Defaults) {
 func (s Site) canStart(r Request, size Size, d Defaults) bool {
 	p := model.Profile{Cores: size.Cores, MemoryMiB: size.HeapMiB}
 	p = p.WithOverhead(model.Overhead{BaseMiB: r.OverheadMiB(size.HeapMiB)})
-	p = r.MakeElastic(p, d).Smallest()
+	p = s.MakeElastic(r, p, d).Smallest()
 	workers := s.suitable(r)
 	return p.Cores <= s.largestCores(r, workers) && p.MemoryMiB <= s.largestMemory(r, workers, p.Cores, 1)
 }

@@ -74,7 +74,7 @@ func (r Request) chooseSize(
 	defaults.Dynamic = stillDynamic || sizing.LeavesNumberOpen(r.Properties)
 	overhead, err := r.overhead(executorPrefix, size.HeapMiB)
 	profile := model.Profile{Cores: size.Cores, MemoryMiB: size.HeapMiB, Resources: want.Resources}
-	return want.MakeElastic(profile.WithOverhead(overhead), defaults), defaults, err
+	return site.MakeElastic(want, profile.WithOverhead(overhead), defaults), defaults, err
 }
 
 // sizeRequest returns what the properties say about executors.
