@@ -89,17 +89,17 @@ func Divide(v View) Division {
 
 // addQueue records the results for a queue whose levels are set, and divides each user's part between Spark jobs.
 func (d *Division) addQueue(q *party, spark map[model.Tenant]sparkJobs, settings model.Settings) {
+	forUsers := levelOf(cappedBy(q.level.Queue, q.limit, model.Amount{}), q.members)
+	forExecutors := executorLevel(q, spark)
 	q.level.Spark = make(map[string]SparkLevel, len(q.members))
 	d.Levels[q.name] = q.level
 	d.Entitlements[model.QueueScope(q.name)] = q.entitlement
 	for _, user := range q.members {
 		tenant := model.Tenant{Queue: q.name, User: user.name}
 		d.Entitlements[model.MemberScope(tenant)] = user.entitlement
-		part := q.userPart
-		mostCores, mostMiB := settings.UserLimit(user.name).Left(model.Amount{})
-		part.Cores, part.MemoryMiB = min(part.Cores, mostCores), min(part.MemoryMiB, mostMiB)
-		q.level.Spark[user.name] = spark[tenant].divide(part, settings)
-		for _, id := range spark[tenant].guaranteed(part) {
+		jobs, limit := spark[tenant], settings.UserLimit(user.name)
+		q.level.Spark[user.name] = jobs.divide(cappedBy(forUsers, limit, model.Amount{}), settings)
+		for _, id := range jobs.guaranteed(cappedBy(forExecutors, limit, jobs.drivers)) {
 			d.Guaranteed[id] = true
 		}
 	}
@@ -110,12 +110,9 @@ type party struct {
 	name                string
 	weight              int64
 	demand, entitlement model.Amount
-	members             []*party // of a queue
-
-	// These are for a queue. userPart is level.User, but within the queue's limit.
-	level    Level
-	limit    model.Limit
-	userPart model.Amount
+	members             []*party    // of a queue
+	level               Level       // of a queue
+	limit               model.Limit // of a queue
 }
 
 // resource selects a part of a model.Amount: a named resource, or else memory, or else cores.
@@ -168,8 +165,6 @@ func (r resource) divide(capacity int64, queues []*party) (left int64) {
 		if counts {
 			r.set(&q.level.Queue, max(level, 1))
 			r.set(&q.level.User, max(r.fillEqually(level, q.members), 1))
-			limit := cmp.Or(r.of(model.Amount{Cores: q.limit.Cores, MemoryMiB: q.limit.MemoryMiB}), level)
-			r.set(&q.userPart, max(r.fillEqually(min(level, limit), q.members), 1))
 		}
 		r.set(&q.entitlement, min(level, r.of(q.demand)))
 		most := r.fillEqually(r.of(q.entitlement), q.members)

@@ -13,7 +13,7 @@ type SparkLevel struct {
 	// JobCores is the water level of the jobs' executors. If Ann's level is 12 cores and her three jobs have a driver
 	// each, it is 3.
 	JobCores int
-	// ForClusterMode is the user's level within the limits, less a core for each job in client mode. See Admission.
+	// ForClusterMode is the user's level within the limits, less a core for each busy job in client mode.
 	ForClusterMode model.Amount
 }
 
@@ -49,24 +49,40 @@ func CompareSparkJobs(a, b *model.Job) int {
 type sparkJobs struct {
 	apps    []*model.Job
 	drivers model.Amount
+	// startingNotebook is the two cores that a notebook needs before it has an application.
+	startingNotebook model.Amount
 }
 
 func sparkJobsByTenant(v View) map[model.Tenant]sparkJobs {
-	drivers := make(map[model.JobID]model.Amount)
-	v.HoldingDrivers(func(d *model.Job) bool {
-		drivers[d.ID] = d.Spec.Profile.Amount(d.Spec.Profile.Cores)
-		return true
-	})
-	byTenant := make(map[model.Tenant]sparkJobs)
-	v.ActiveApps(func(app *model.Job) bool {
-		if app.IsSparkApp() && !app.ContextStopped {
-			jobs := byTenant[app.Tenant()]
-			jobs.apps = append(jobs.apps, app)
-			jobs.drivers = jobs.drivers.Plus(1, drivers[app.Spec.Driver])
-			byTenant[app.Tenant()] = jobs
+	withoutApp := make(map[model.JobID]*model.Job)
+	for d := range v.HoldingDrivers {
+		withoutApp[d.ID] = d
+	}
+	for d := range v.WaitingDrivers {
+		if d.IsNotebook() {
+			withoutApp[d.ID] = d
 		}
-		return true
-	})
+	}
+	byTenant := make(map[model.Tenant]sparkJobs)
+	for app := range v.ActiveApps {
+		if !app.IsSparkApp() || app.ContextStopped {
+			continue
+		}
+		jobs := byTenant[app.Tenant()]
+		jobs.apps = append(jobs.apps, app)
+		if d, ok := withoutApp[app.Spec.Driver]; ok {
+			jobs.drivers = jobs.drivers.Plus(1, coresAndMemoryOf(d))
+			delete(withoutApp, d.ID)
+		}
+		byTenant[app.Tenant()] = jobs
+	}
+	for _, d := range withoutApp {
+		if d.IsNotebook() {
+			jobs := byTenant[d.Tenant()]
+			jobs.startingNotebook = jobs.startingNotebook.Plus(2, firstCore(d))
+			byTenant[d.Tenant()] = jobs
+		}
+	}
 	return byTenant
 }
 
@@ -81,7 +97,7 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 		}
 		cores = min(cores, cmp.Or(model.CoresLimit(app, settings), cores))
 		parties = append(parties, &party{weight: 1, demand: model.Amount{Cores: cores}})
-		if app.Spec.Driver == "" {
+		if app.Spec.Driver == "" && cores > 0 {
 			level.ForClusterMode.Cores--
 		}
 	}
@@ -90,17 +106,47 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 	return level
 }
 
-// guaranteed returns the jobs for whose smallest executors part has room beside the drivers. The first job is always
-// among them, so that a notebook works even while its owner's drivers fill the level.
-func (jobs sparkJobs) guaranteed(part model.Amount) (ids []model.JobID) {
-	used := jobs.drivers
-	for i, app := range slices.SortedFunc(slices.Values(jobs.apps), CompareSparkJobs) {
+// guaranteed returns the jobs whose smallest executors fit together in room. The jobs in the user's two slots are
+// always among them; see ownSlot.
+func (jobs sparkJobs) guaranteed(room model.Amount) (ids []model.JobID) {
+	used, taken := jobs.startingNotebook, make(map[ownSlot]bool)
+	for _, app := range slices.SortedFunc(slices.Values(jobs.apps), CompareSparkJobs) {
 		size := app.Spec.Profile
 		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
-		if i == 0 || Ratio(withApp, part).Dominant <= 1 {
-			used = withApp
+		if !taken[slotOf(app)] || Ratio(withApp, room).Dominant <= 1 {
+			used, taken[slotOf(app)] = withApp, true
 			ids = append(ids, app.ID)
 		}
 	}
 	return ids
+}
+
+// executorLevel divides what a queue has beside its users' Spark drivers, which cannot be preempted.
+//
+// Suppose that Ann's twelve jobs fill 24 cores, and Ben starts one. Her drivers alone reach her level of 12, so ratios
+// would leave her one core for tasks. The 11 cores beside the drivers have a level of 5, which five of her jobs keep.
+func executorLevel(q *party, spark map[model.Tenant]sparkJobs) model.Amount {
+	capacity := cappedBy(q.level.Queue, q.limit, model.Amount{})
+	var users []*party
+	for _, user := range q.members {
+		drivers := spark[model.Tenant{Queue: q.name, User: user.name}].drivers
+		capacity = capacity.Plus(-1, drivers)
+		users = append(users, &party{weight: 1, demand: user.demand.Plus(-1, drivers)})
+	}
+	return levelOf(capacity, users)
+}
+
+// levelOf divides each resource of capacity equally between users. The result is at least 1.
+func levelOf(capacity model.Amount, users []*party) (level model.Amount) {
+	for _, r := range resourcesOf(capacity) {
+		r.set(&level, max(r.fillEqually(r.of(capacity), users), 1))
+	}
+	return level
+}
+
+// cappedBy lowers the cores and the memory of an amount to what a limit leaves beside used.
+func cappedBy(amount model.Amount, limit model.Limit, used model.Amount) model.Amount {
+	cores, memoryMiB := limit.Left(used)
+	amount.Cores, amount.MemoryMiB = min(amount.Cores, cores), min(amount.MemoryMiB, memoryMiB)
+	return amount
 }

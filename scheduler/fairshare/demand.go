@@ -28,7 +28,7 @@ type Demand struct {
 	ReservedTick int64
 }
 
-// MinCores returns the fewest cores with which one process can start: 1 if its cores are unset.
+// MinCores returns the fewest cores with which one process can start.
 func (d *Demand) MinCores() int { return d.Size.FewestCores() }
 
 // MinProcess returns the smallest amount with which one process can start.

@@ -61,16 +61,20 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 		return true
 	case job.InBarrier && !tr.barrierYields(job.Tenant(), d.Tenant):
 		return false
+	case tr.Guaranteed[job.ID] && ef.keptCores(job) == 0:
+		return false
 	case d.sharesWith(job):
 		return ef.ownJobYields(d, gained, victim)
 	}
 	kept := ef.allocatedAndStaying(scope)
 	keptCores := kept.Cores - tr.AllocatedToDrivers(scope).Cores
 	protection := ProtectionOf(job, victim, ef.CountLiveVictims(victim.Job, victim.Profile), keptCores)
-	if job.IsSparkApp() && ef.keptCores(job) == 0 && !ef.lastExecutorYields(d, gained, job) {
+	if protection != Unprotected {
 		return false
 	}
-	return protection == Unprotected && tr.ratiosAllow(d.Tenant, gained, tenant, kept)
+	// A Spark job's first core comes from any job that can spare one, whatever the ratios are.
+	firstCore := gained.isMinClaim && d.fitsSmallestExecutorOf(job) && tr.OwedAStart(d)
+	return firstCore || tr.ratiosAllow(d.Tenant, gained, tenant, kept)
 }
 
 // Protection says why ratios cannot preempt an executor. Its text describes the executor's job.

@@ -1,6 +1,9 @@
 package fairshare
 
-import "github.com/hearthd/hearth/model"
+import (
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
+)
 
 // sharesWith reports whether the claimant and a job are different Spark jobs of one tenant.
 func (d *Demand) sharesWith(job *model.Job) bool {
@@ -19,6 +22,11 @@ func (d *Demand) mustShare(job *model.Job) bool {
 	if sparesOwnJobs && job.Tenant() == d.Tenant {
 		return true
 	}
+	return d.fitsSmallestExecutorOf(job)
+}
+
+// fitsSmallestExecutorOf reports whether a job is elastic, and its smallest executor is as large as the smallest claim.
+func (d *Demand) fitsSmallestExecutorOf(job *model.Job) bool {
 	size := job.Spec.Profile
 	return size.Elastic() && size.Amount(size.MinCores).Covers(d.MinClaim())
 }
@@ -43,8 +51,18 @@ func (tr *Trial) barrierYields(owner, claimant model.Tenant) bool {
 	return owner != claimant && tr.ratio(owner, held).Dominant > 1
 }
 
+// OwedAStart reports whether the claimant is a Spark job that has no process, and for which its tenant's level has room:
+// a guaranteed application, or a driver that the caller has checked with scheduler.Admission.
+func (tr *Trial) OwedAStart(d *Demand) bool {
+	job := tr.Job(d.Claimant)
+	if job.IsDriver() {
+		return scheduler.NeedsAdmission(&tr.settings, job)
+	}
+	return tr.Guaranteed[job.ID] && model.CoresWithHolds(job) == 0
+}
+
 // ownJobYields is rule 7 between two Spark jobs of one tenant: the victim's job must keep at least the cores that the
-// claimant reaches. For a driver, and for the first executor of a guaranteed job, it only has to keep an executor.
+// claimant reaches. That does not hold for a driver, or for the first executor of a guaranteed job.
 func (ef *Effect) ownJobYields(d *Demand, gained gain, victim *model.Executor) bool {
 	tr := ef.trial
 	claimant := tr.Job(d.Claimant)
@@ -53,9 +71,9 @@ func (ef *Effect) ownJobYields(d *Demand, gained gain, victim *model.Executor) b
 	case victim.Shielded:
 		return false
 	case gained.forDriver:
-		return kept > 0
-	case had == 0 && gained.isMinClaim && tr.Guaranteed[d.Claimant]:
-		return kept > 0 || !tr.Guaranteed[victim.Job]
+		return kept > 0 || claimant.IsNotebook()
+	case gained.isMinClaim && tr.OwedAStart(d):
+		return true
 	case kept < had+gained.amount.Cores:
 		return false
 	}
@@ -79,26 +97,6 @@ func (ef *Effect) keepsRatio(tenant model.Tenant) bool {
 		}
 	}
 	return true
-}
-
-// lastExecutorYields reports whether a Spark job may lose its last executor to another tenant, as far as the job is
-// concerned. That happens only if its tenant has started more jobs than its level now has room for.
-//
-// Drivers then do not count, unless the claimant needs its first process. Suppose that Ann's twelve jobs fill 24 cores,
-// and Ben arrives. Her drivers alone reach the level, so she would run tasks on one core. Instead she keeps six, and
-// he gets five until some of her jobs have finished.
-func (ef *Effect) lastExecutorYields(d *Demand, gained gain, job *model.Job) bool {
-	tr := ef.trial
-	if tr.Guaranteed[job.ID] {
-		return false
-	}
-	if d.CannotRun && gained.isMinClaim {
-		return true
-	}
-	gainer, loser := model.MemberScope(d.Tenant), model.MemberScope(job.Tenant())
-	reached := tr.Allocated(gainer).Plus(-1, tr.AllocatedToDrivers(gainer)).Plus(1, gained.amount)
-	kept := ef.allocatedAndStaying(loser).Plus(-1, tr.AllocatedToDrivers(loser))
-	return tr.ratio(d.Tenant, reached).Compare(tr.ratio(job.Tenant(), kept)) <= 0
 }
 
 // keptCores returns the cores of a victim's job after the claim, including the replacements of split victims.

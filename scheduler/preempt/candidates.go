@@ -98,10 +98,10 @@ type progressKey struct {
 	shape
 	tenant       model.Tenant
 	reservedTick int64
-	cannotRun    bool
+	owedAStart   bool
 	spark        bool
-	// app is set if the request may preempt other Spark jobs of its tenant, which depends on what it has itself.
-	app model.JobID
+	// job is set if the request may preempt other Spark jobs of its tenant, which depends on the claimant itself.
+	job model.JobID
 }
 
 func (s *Search) progressKey(req *request) progressKey {
@@ -109,11 +109,13 @@ func (s *Search) progressKey(req *request) progressKey {
 		shape:        req.shape(),
 		tenant:       req.Tenant,
 		reservedTick: req.ReservedTick,
-		cannotRun:    req.CannotRun,
+		owedAStart:   s.trial.OwedAStart(&req.Demand),
 		spark:        req.Spark,
 	}
-	if !model.IsDriver(req.Claimant) && s.mayTakeFromOwnJobs(req) {
-		key.app = req.Claimant
+	job := s.trial.Job(req.Claimant)
+	likeOtherDrivers := job.IsDriver() && !job.IsNotebook()
+	if !likeOtherDrivers && s.mayTakeFromOwnJobs(req) {
+		key.job = req.Claimant
 	}
 	return key
 }
@@ -140,7 +142,7 @@ func (c *candidates) workers(yield func(model.WorkerID) bool) {
 		return
 	}
 
-	tenants := s.tenantsToPreempt(req.Tenant, req.MinClaim(), s.mayTakeFromOwnJobs(req))
+	tenants := s.tenantsToPreempt(req, req.MinClaim())
 	borrowers := s.borrowersOf(req)
 	if len(tenants) == 0 && len(borrowers) == 0 {
 		return

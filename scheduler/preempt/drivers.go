@@ -26,7 +26,7 @@ func (s *Search) exceedsDriverLimits(driver *model.Job) bool {
 	return false
 }
 
-// admits reports whether scheduler.Admission lets a job start, or does not apply to it.
+// admits reports whether scheduler.Admission lets a driver start, or does not apply to it.
 func (s *Search) admits(job *model.Job) bool {
 	return !scheduler.NeedsAdmission(&s.settings, job) || s.admission.Admits(job)
 }

@@ -178,6 +178,10 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 		if kept == 0 && a.IsSparkApp() && scheduler.Divide(v).Guaranteed[a.ID] {
 			s.t.Fatalf("%+v takes the last executor of %s, which is guaranteed one", c, a.ID)
 		}
+		owed := waiter.Spec.SparkSubmit || waiter.IsSparkApp() && model.CoresWithHolds(waiter) == 0 && scheduler.Divide(v).Guaranteed[waiter.ID]
+		if owed && len(c.Holds) == 1 && c.Holds[0].Cores <= a.Spec.Profile.MinCores {
+			continue // a Spark job's first core
+		}
 		if !ownSpark {
 			s.checkRatios(c, before.At(s.tick), claimant, victim)
 		} else if model.CoresWithHolds(waiter) > 0 && kept < model.CoresWithHolds(s.job(c.Claimant)) {

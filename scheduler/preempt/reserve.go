@@ -113,7 +113,7 @@ func (s *Search) nextToReserve(waits []*wait, own []Reservation) (model.JobID, b
 // reservation could succeed. It returns false if there is none.
 func (s *Search) reservableRequest(id model.JobID) (*request, bool) {
 	job, ok := findContender(s.v, id)
-	if !ok || !s.admits(job) {
+	if !ok {
 		return nil, false
 	}
 	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {
@@ -148,7 +148,7 @@ func (s *Search) borrowersOf(req *request) []*model.Executor {
 }
 
 // canPreempt reports whether a reservation with the given priority can count on preempting a process:
-// it has a lower priority or is a borrower, and is not exempt. A driver never preempts the live
+// it has a lower priority or is a borrower, and is not exempt. A driver cannot count on the live
 // processes of its own user in its queue.
 func (s *Search) canPreempt(req *request, priority int, p *jobProcess) bool {
 	// Eligible accepts an exempt driver that is already being killed, but a reservation does not count on that.

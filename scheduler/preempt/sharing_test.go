@@ -193,7 +193,7 @@ func TestSharing_JobsOfDifferentSizes(t *testing.T) {
 		{"spark.executor.cores=4", "", "ann:12 ann:10"},
 		{"", "spark.executor.cores=4", "ann:14 ann:8"},
 		{"spark.executor.cores=4", "spark.executor.cores=2", "ann:12 ann:10"},
-		{"spark.executor.memory=12g", "", "ann:11 ann:11"},
+		{"spark.executor.memory=4g", "", "ann:11 ann:11"},
 		{"", "spark.task.cpus=2", "ann:12 ann:10"},
 	} {
 		t.Run(tc.first+","+tc.second, func(t *testing.T) {
@@ -244,9 +244,92 @@ func TestSharing_BackfillBesideAnotherUser(t *testing.T) {
 	}
 	tm.settles("bob:11" + strings.Repeat(" ann:1", 6) + strings.Repeat(" ann:waits", 24))
 	tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1})
-	tm.run(60)
+	tm.settles("bob:9" + strings.Repeat(" ann:1", 6) + strings.Repeat(" ann:waits", 24) + " ann:1")
 	tm.stop(tm.jobs[1])
 	tm.settles("bob:11" + strings.Repeat(" ann:1", 5) + strings.Repeat(" ann:waits", 24) + " ann:1")
+}
+
+func TestSharing_NotebookStartsBesideItsOwnersBackfill(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for range 13 {
+		tm.start(longJob("ann"))
+	}
+	tm.run(120)
+	book := tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1})
+	tm.settles(strings.Repeat("ann:1 ", 10) + "ann:0 ann:0 ann:waits ann:1")
+	tm.stop(book)
+	tm.settles(strings.Repeat("ann:1 ", 12) + "ann:waits")
+}
+
+func TestSharing_NotebookAndOneJobRunAtAnyLevel(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for i := range 7 {
+		tm.start(longJob(fmt.Sprint("user", i)))
+	}
+	tm.run(120)
+	tm.start(sparkJob{user: "user0", mode: notebook, tasks: 1, taskSeconds: 1})
+	tm.run(120)
+	if slices.ContainsFunc(tm.jobs, func(job *sparkJob) bool { return tm.cores(job) == 0 }) {
+		t.Errorf("a job has no executor: %s", tm.state())
+	}
+}
+
+func TestSharing_StreamRestartsAfterItsLevelHasFallen(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for range 5 {
+		tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, supervised: true})
+	}
+	tm.run(60)
+	tm.start(longJob("bob"))
+	tm.start(longJob("cy"))
+	const shared = "ann:1 ann:1 ann:1 ann:1 ann:1 bob:6 cy:6"
+	tm.settles(shared)
+	stream := tm.jobs[0]
+	attempt, _ := tm.v().Attempt(tm.job(stream.driver))
+	tm.report(string(attempt.Worker), ended(stream.driver, int(attempt.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
+	stream.app = ""
+	tm.settles(shared)
+}
+
+func TestSharing_LaterJobsDoNotStarveALargeDriver(t *testing.T) {
+	t.Parallel()
+	for _, conf := range []string{"spark.driver.cores=4", "spark.driver.memory=16g"} {
+		tm := smallTeam(t)
+		tm.start(longJob("bob"))
+		keepBusy := func(seconds int) {
+			for range seconds / 10 {
+				if len(tm.jobs) < 12 {
+					tm.start(sparkJob{user: "ann", tasks: 10 + tm.rnd.IntN(20), taskSeconds: 10})
+				}
+				tm.run(10)
+			}
+		}
+		keepBusy(200)
+		large := tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: 5, conf: conf})
+		keepBusy(900)
+		if large.served == 0 {
+			t.Errorf("the job with %s has not run: %s", conf, tm.state())
+		}
+	}
+}
+
+func TestSharing_JobWithMuchMemoryRegainsItsCores(t *testing.T) {
+	t.Parallel()
+	for _, conf := range []string{"spark.executor.memory=16g", "spark.executor.memory=24g", "spark.executor.memoryOverhead=6g"} {
+		tm := smallTeam(t)
+		tm.start(sparkJob{user: "ann", tasks: endless, taskSeconds: endless, conf: conf})
+		tm.run(60)
+		alone := tm.state()
+		for i := range 6 {
+			tm.start(sparkJob{user: fmt.Sprint("user", i%3), tasks: 100, taskSeconds: 5})
+			tm.run(40)
+		}
+		tm.run(200)
+		tm.settles(alone)
+	}
 }
 
 func TestSharing_AnotherUserArrivesDuringABackfill(t *testing.T) {
@@ -260,7 +343,7 @@ func TestSharing_AnotherUserArrivesDuringABackfill(t *testing.T) {
 	for _, want := range []struct {
 		afterSeconds int64
 		cores        int
-	}{{90, 5}, {300, 11}, {1800, 23}} {
+	}{{90, 6}, {300, 11}, {1800, 23}} {
 		tm.run(want.afterSeconds)
 		if tm.cores(bob) != want.cores {
 			t.Errorf("after %d s more, bob should have %d cores: %s", want.afterSeconds, want.cores, tm.state())

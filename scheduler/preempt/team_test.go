@@ -37,6 +37,7 @@ type sparkJob struct {
 	mode        deployMode
 	tasks       int // unfinished. A notebook stays when it has none
 	taskSeconds int64
+	supervised  bool
 	conf        string // NAME=VALUE
 
 	size        model.Profile
@@ -70,7 +71,7 @@ func (tm *team) start(job sparkJob) *sparkJob {
 	if err != nil {
 		tm.t.Fatal(err)
 	}
-	spec.User = job.user
+	spec.User, spec.Supervise = job.user, job.supervised
 	if _, err := submit.SizeExecutors(&spec, endpoint.SizingSite(tm.v(), model.Tenant{Queue: "default", User: job.user})); err != nil {
 		tm.t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func (tm *team) register(job *sparkJob) {
 	spec := sparkSpec()
 	spec.Profile, spec.Executors, spec.Spark.Identity = job.size, 1, fmt.Sprint(tm.entries)
 	if job.mode != clientMode {
-		spec.Driver, spec.Attempt = job.driver, 1
+		spec.Driver, spec.Attempt = job.driver, tm.job(job.driver).Attempt
 	}
 	if job.mode == notebook {
 		spec.Spark.ConnectPort = 15002

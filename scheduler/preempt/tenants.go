@@ -71,11 +71,15 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 // tenantsToPreempt returns the tenants from which the ratios might let a claimant gain an amount: the
 // lowest priority first, and then the highest ratio. If Ann has 6 cores, Ben 4 and Cy 2, Cy can gain a core
 // from Ann or Ben, in that order. With 4 each the list is empty, so a fair cluster costs no search.
-// With withOwn, the list also has the claimant's own tenant.
-func (s *Search) tenantsToPreempt(claimant model.Tenant, gain model.Amount, withOwn bool) (tenants []*victimTenant) {
+// The list also has the tenants whose Spark jobs may yield to the request whatever the ratios are.
+func (s *Search) tenantsToPreempt(req *request, gain model.Amount) (tenants []*victimTenant) {
+	fromOwnJobs, fromAnyJob := s.mayTakeFromOwnJobs(req), req.Spark && s.trial.OwedAStart(&req.Demand)
 	for _, t := range s.tenants {
-		own := withOwn && t.tenant == claimant
-		if own || s.trial.MayTake(claimant, gain, t.tenant, t.smallestLoss) {
+		sparkJobYields := fromAnyJob && s.largestSparkJob[t.tenant] > 0
+		if t.tenant == req.Tenant {
+			sparkJobYields = fromOwnJobs
+		}
+		if sparkJobYields || s.trial.MayTake(req.Tenant, gain, t.tenant, t.smallestLoss) {
 			t.standing = s.trial.Standing(t.tenant)
 			tenants = append(tenants, t)
 		}

@@ -97,7 +97,7 @@ func (s *Search) possibleVictimsOn(req *request, d draft, id model.WorkerID, roo
 func (s *Search) possibleVictimsInQueue(req *request, d draft) (possible []*model.Executor) {
 	queue := req.Tenant.Queue
 	sources := [][]*model.Executor{s.trial.Stopping, s.borrowersOf(req)}
-	for _, t := range s.tenantsToPreempt(req.Tenant, req.MinProcess(), s.mayTakeFromOwnJobs(req)) {
+	for _, t := range s.tenantsToPreempt(req, req.MinProcess()) {
 		if t.tenant.Queue == queue {
 			sources = append(sources, s.processesOf(t))
 		}

@@ -16,6 +16,7 @@ type wait struct {
 	tenant model.Tenant
 	since  int64 // tick at which the planner first saw it wait
 
+	spark              bool // see fairshare.Demand.Spark
 	sparkApp, notebook bool
 	sparkCores         int // of a Spark application's executors and holds
 
@@ -114,7 +115,7 @@ func (p *Planner) noteWait(v View, job *model.Job, demand fairshare.Demand) {
 	w := p.waits[demand.Claimant]
 	if w == nil {
 		w = &wait{id: demand.Claimant, number: job.Number, tenant: demand.Tenant, since: v.Tick()}
-		w.sparkApp, w.notebook = job.IsSparkApp(), job.IsNotebook()
+		w.spark, w.sparkApp, w.notebook = demand.Spark, job.IsSparkApp(), job.IsNotebook()
 		p.waits[w.id] = w
 		p.waitCounts[w.tenant]++
 	}

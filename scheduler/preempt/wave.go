@@ -68,15 +68,15 @@ func (s *Search) backlogsOf(due map[model.Tenant][]*wait) (backlogs []*backlog) 
 			continue
 		}
 		b := &backlog{tenant: tenant, waits: waits, oldestSparkApp: math.MaxUint64}
-		hasReservation := false
+		beyondRatios := false // some wait may preempt where the ratios of tenants would not allow it
 		for _, w := range waits {
-			hasReservation = hasReservation || w.reservedTick > 0
+			beyondRatios = beyondRatios || w.reservedTick > 0 || w.spark
 			if w.sparkApp {
 				b.oldestSparkApp = min(b.oldestSparkApp, w.number)
 			}
 		}
-		victims := s.tenantsToPreempt(tenant, model.Amount{Cores: 1}, s.largestSparkJob[tenant] > 0)
-		if hasReservation || len(s.withRoom) > 0 || len(victims) > 0 {
+		victims := s.tenantsToPreempt(&request{Demand: fairshare.Demand{Tenant: tenant}}, model.Amount{Cores: 1})
+		if beyondRatios || len(s.withRoom) > 0 || len(victims) > 0 {
 			slices.SortFunc(waits, func(x, y *wait) int { return s.compareInBacklog(b, x, y) })
 			backlogs = append(backlogs, b)
 		}
