@@ -34,6 +34,7 @@ type ConnectServerView struct {
 	State       driverstate.State `json:"state"`
 	Queue       string            `json:"queue"`
 	SubmittedAt string            `json:"submitted_at"`
+	Wait        *WaitView         `json:"wait,omitempty"` // as in JobView
 	// Properties are the user's saved ones, as sorted and redacted NAME=VALUE, or Hidden.
 	Properties []string `json:"properties"`
 }

@@ -230,6 +230,9 @@ type JobView struct {
 	EndedAt       string         `json:"ended_at"`
 	// ElapsedMs is the time from the first placement to the termination. It is 0 if the job is active or never started.
 	ElapsedMs int64 `json:"elapsed_ms"`
+	// ElasticExecutors is set if ExecutorCores and MemoryMiB are maxima. A Target above 0 then includes the executors
+	// that make up for smaller ones.
+	ElasticExecutors bool `json:"elastic_executors,omitempty"`
 	// Wait is absent unless the job waits.
 	Wait *WaitView `json:"wait,omitempty"`
 	JobSpecView

@@ -21,6 +21,9 @@ type Why struct {
 	Never bool `json:"never"`
 	// Text is a one-line summary. It may be empty. After termination it is the outcome, which Reasons add to.
 	Text string `json:"text"`
+	// Remedy says what would help a job that waits because of other jobs, in the form of WhyReason.Text. It is
+	// also the end of Text. It may be empty.
+	Remedy string `json:"remedy"`
 	// Summary is the first reason in at most MaxWaitSummary characters, for a table. It is empty unless Waiting is set.
 	Summary     string      `json:"summary"`
 	Reasons     []WhyReason `json:"reasons"`
@@ -62,6 +65,8 @@ type WhyReason struct {
 	// Text is a sentence that needs no Code to be understood. Like an error message, it has no capital and no final
 	// period, so that it can be quoted. A command in it is enclosed in backticks.
 	Text string `json:"text"`
+	// Detail is set if the reason adds little to the others. Why.Text, the CLI and the web UI then leave it out.
+	Detail bool `json:"detail"`
 	// Never is set if the condition will not clear on its own.
 	Never   bool `json:"never"`
 	Profile int  `json:"profile"`
@@ -80,7 +85,7 @@ type WhyReason struct {
 	LeftMs int64 `json:"left_ms"`
 }
 
-// WhyHolder is a job that blocks another one.
+// WhyHolder is a job that blocks another one. A cluster-mode job has the ID of its driver, and includes its executors.
 type WhyHolder struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
@@ -185,6 +190,9 @@ const (
 
 // MaxWaitSummary is the most characters of WaitView.Summary.
 const MaxWaitSummary = 28
+
+// SummaryCouldGrow is the WaitView.Summary of a job that has executors, and lacks only the capacity for more.
+const SummaryCouldGrow = "could use more executors"
 
 // WaitView is the short form of a Why, for a job that waits for its driver, for executors or for a retry.
 type WaitView struct {

@@ -1161,6 +1161,7 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 		apiJobView.StartedAt = (*source).StartedAt
 		apiJobView.EndedAt = (*source).EndedAt
 		apiJobView.ElapsedMs = (*source).ElapsedMs
+		apiJobView.ElasticExecutors = (*source).ElasticExecutors
 		apiJobView.Wait = pClusterv1WaitViewToPApiWaitView((*source).Wait)
 		apiJobView.JobSpecView = JobSpecViewFromProto((*source).Spec)
 		apiJobView.Batch = pClusterv1BatchViewToPApiBatchView((*source).Batch)
@@ -1264,6 +1265,7 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.Scheduled = source.Scheduled
 	clusterv1JobView.ElapsedMs = source.ElapsedMs
 	clusterv1JobView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
+	clusterv1JobView.ElasticExecutors = source.ElasticExecutors
 	return &clusterv1JobView
 }
 
@@ -2453,6 +2455,7 @@ func WhyFromProto(source *v1.WhyView) api.Why {
 		apiWhy.Waiting = (*source).Waiting
 		apiWhy.Never = (*source).Never
 		apiWhy.Text = (*source).Text
+		apiWhy.Remedy = (*source).Remedy
 		apiWhy.Summary = (*source).Summary
 		apiWhy.Reasons = make([]api.WhyReason, len((*source).Reasons))
 		for i := 0; i < len((*source).Reasons); i++ {
@@ -2473,6 +2476,7 @@ func WhyReasonFromProto(source *v1.WhyReason) api.WhyReason {
 	if source != nil {
 		apiWhyReason.Code = api.WhyCode((*source).Code)
 		apiWhyReason.Text = (*source).Text
+		apiWhyReason.Detail = (*source).Detail
 		apiWhyReason.Never = (*source).Never
 		apiWhyReason.Profile = decodeInt((*source).Profile)
 		apiWhyReason.Resource = (*source).Resource
@@ -2519,6 +2523,7 @@ func WhyReasonToProto(source api.WhyReason) *v1.WhyReason {
 		}
 	}
 	clusterv1WhyReason.LeftMs = source.LeftMs
+	clusterv1WhyReason.Detail = source.Detail
 	return &clusterv1WhyReason
 }
 
@@ -2548,6 +2553,7 @@ func WhyToProto(source api.Why) *v1.WhyView {
 	clusterv1WhyView.Version = encodeInt(source.Version)
 	clusterv1WhyView.Position = encodeInt(source.Position)
 	clusterv1WhyView.Summary = source.Summary
+	clusterv1WhyView.Remedy = source.Remedy
 	return &clusterv1WhyView
 }
 
@@ -2894,6 +2900,7 @@ func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerV
 	clusterv1ConnectServerView.Queue = source.Queue
 	clusterv1ConnectServerView.SubmittedAt = source.SubmittedAt
 	clusterv1ConnectServerView.Properties = source.Properties
+	clusterv1ConnectServerView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
 	return &clusterv1ConnectServerView
 }
 
@@ -3519,6 +3526,7 @@ func pClusterv1ConnectServerViewToApiConnectServerView(source *v1.ConnectServerV
 		apiConnectServerView.State = driverstate.State((*source).State)
 		apiConnectServerView.Queue = (*source).Queue
 		apiConnectServerView.SubmittedAt = (*source).SubmittedAt
+		apiConnectServerView.Wait = pClusterv1WaitViewToPApiWaitView((*source).Wait)
 		apiConnectServerView.Properties = (*source).Properties
 	}
 	return apiConnectServerView

@@ -2921,9 +2921,10 @@ type JobView struct {
 	// From the first placement to the termination.
 	ElapsedMs int64 `protobuf:"varint,85,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
 	// Absent unless the job waits.
-	Wait          *WaitView `protobuf:"bytes,86,opt,name=wait,proto3" json:"wait,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Wait             *WaitView `protobuf:"bytes,86,opt,name=wait,proto3" json:"wait,omitempty"`
+	ElasticExecutors bool      `protobuf:"varint,87,opt,name=elastic_executors,json=elasticExecutors,proto3" json:"elastic_executors,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *JobView) Reset() {
@@ -3276,6 +3277,13 @@ func (x *JobView) GetWait() *WaitView {
 		return x.Wait
 	}
 	return nil
+}
+
+func (x *JobView) GetElasticExecutors() bool {
+	if x != nil {
+		return x.ElasticExecutors
+	}
+	return false
 }
 
 // The short form of a WhyView.
@@ -4644,7 +4652,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\r\n" +
 	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4697,7 +4705,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\tscheduled\x18T \x01(\bR\tscheduled\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18U \x01(\x03R\telapsedMs\x12/\n" +
-	"\x04wait\x18V \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x1aA\n" +
+	"\x04wait\x18V \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x12+\n" +
+	"\x11elastic_executors\x18W \x01(\bR\x10elasticExecutors\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x95\x01\n" +

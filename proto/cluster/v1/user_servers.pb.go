@@ -164,7 +164,8 @@ type ConnectServerView struct {
 	Queue       string `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
 	SubmittedAt string `protobuf:"bytes,6,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	// Redacted NAME=VALUE, for the owner and operators.
-	Properties    []string `protobuf:"bytes,7,rep,name=properties,proto3" json:"properties,omitempty"`
+	Properties    []string  `protobuf:"bytes,7,rep,name=properties,proto3" json:"properties,omitempty"`
+	Wait          *WaitView `protobuf:"bytes,8,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -244,6 +245,13 @@ func (x *ConnectServerView) GetSubmittedAt() string {
 func (x *ConnectServerView) GetProperties() []string {
 	if x != nil {
 		return x.Properties
+	}
+	return nil
+}
+
+func (x *ConnectServerView) GetWait() *WaitView {
+	if x != nil {
+		return x.Wait
 	}
 	return nil
 }
@@ -370,7 +378,7 @@ const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
 	"\aservers\x18\x03 \x03(\v2$.hearth.cluster.v1.ConnectServerViewR\aservers\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xc0\x01\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xf1\x01\n" +
 	"\x11ConnectServerView\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
@@ -380,7 +388,8 @@ const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\fsubmitted_at\x18\x06 \x01(\tR\vsubmittedAt\x12\x1e\n" +
 	"\n" +
 	"properties\x18\a \x03(\tR\n" +
-	"properties\"E\n" +
+	"properties\x12/\n" +
+	"\x04wait\x18\b \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\"E\n" +
 	"\x19StartHistoryServerRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06viewer\x18\x02 \x01(\tR\x06viewer\"m\n" +
@@ -416,29 +425,31 @@ var file_cluster_v1_user_servers_proto_goTypes = []any{
 	(*ReadEventLogRequest)(nil),       // 4: hearth.cluster.v1.ReadEventLogRequest
 	nil,                               // 5: hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
 	(*StalenessView)(nil),             // 6: hearth.cluster.v1.StalenessView
-	(*ExecutorRef)(nil),               // 7: hearth.cluster.v1.ExecutorRef
-	(*PageRequest)(nil),               // 8: hearth.cluster.v1.PageRequest
-	(*SubmitJobResponse)(nil),         // 9: hearth.cluster.v1.SubmitJobResponse
-	(*LogChunk)(nil),                  // 10: hearth.cluster.v1.LogChunk
+	(*WaitView)(nil),                  // 7: hearth.cluster.v1.WaitView
+	(*ExecutorRef)(nil),               // 8: hearth.cluster.v1.ExecutorRef
+	(*PageRequest)(nil),               // 9: hearth.cluster.v1.PageRequest
+	(*SubmitJobResponse)(nil),         // 10: hearth.cluster.v1.SubmitJobResponse
+	(*LogChunk)(nil),                  // 11: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_user_servers_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.StartConnectServerRequest.properties:type_name -> hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
 	6,  // 1: hearth.cluster.v1.ConnectServersView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	2,  // 2: hearth.cluster.v1.ConnectServersView.servers:type_name -> hearth.cluster.v1.ConnectServerView
-	7,  // 3: hearth.cluster.v1.ReadEventLogRequest.server:type_name -> hearth.cluster.v1.ExecutorRef
-	0,  // 4: hearth.cluster.v1.UserServers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
-	8,  // 5: hearth.cluster.v1.UserServers.ConnectServers:input_type -> hearth.cluster.v1.PageRequest
-	3,  // 6: hearth.cluster.v1.UserServers.StartHistoryServer:input_type -> hearth.cluster.v1.StartHistoryServerRequest
-	4,  // 7: hearth.cluster.v1.UserServers.ReadEventLog:input_type -> hearth.cluster.v1.ReadEventLogRequest
-	9,  // 8: hearth.cluster.v1.UserServers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitJobResponse
-	1,  // 9: hearth.cluster.v1.UserServers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
-	9,  // 10: hearth.cluster.v1.UserServers.StartHistoryServer:output_type -> hearth.cluster.v1.SubmitJobResponse
-	10, // 11: hearth.cluster.v1.UserServers.ReadEventLog:output_type -> hearth.cluster.v1.LogChunk
-	8,  // [8:12] is the sub-list for method output_type
-	4,  // [4:8] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	7,  // 3: hearth.cluster.v1.ConnectServerView.wait:type_name -> hearth.cluster.v1.WaitView
+	8,  // 4: hearth.cluster.v1.ReadEventLogRequest.server:type_name -> hearth.cluster.v1.ExecutorRef
+	0,  // 5: hearth.cluster.v1.UserServers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
+	9,  // 6: hearth.cluster.v1.UserServers.ConnectServers:input_type -> hearth.cluster.v1.PageRequest
+	3,  // 7: hearth.cluster.v1.UserServers.StartHistoryServer:input_type -> hearth.cluster.v1.StartHistoryServerRequest
+	4,  // 8: hearth.cluster.v1.UserServers.ReadEventLog:input_type -> hearth.cluster.v1.ReadEventLogRequest
+	10, // 9: hearth.cluster.v1.UserServers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitJobResponse
+	1,  // 10: hearth.cluster.v1.UserServers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
+	10, // 11: hearth.cluster.v1.UserServers.StartHistoryServer:output_type -> hearth.cluster.v1.SubmitJobResponse
+	11, // 12: hearth.cluster.v1.UserServers.ReadEventLog:output_type -> hearth.cluster.v1.LogChunk
+	9,  // [9:13] is the sub-list for method output_type
+	5,  // [5:9] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_user_servers_proto_init() }

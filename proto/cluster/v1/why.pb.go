@@ -92,7 +92,9 @@ type WhyView struct {
 	// The place among all waiting jobs, from 1.
 	Position int64 `protobuf:"varint,18,opt,name=position,proto3" json:"position,omitempty"`
 	// The first reason in a few words, if the job waits.
-	Summary       string `protobuf:"bytes,19,opt,name=summary,proto3" json:"summary,omitempty"`
+	Summary string `protobuf:"bytes,19,opt,name=summary,proto3" json:"summary,omitempty"`
+	// What would help a job that waits because of other jobs.
+	Remedy        string `protobuf:"bytes,20,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,6 +262,13 @@ func (x *WhyView) GetSummary() string {
 	return ""
 }
 
+func (x *WhyView) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 type WhyReason struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
@@ -275,6 +284,7 @@ type WhyReason struct {
 	WorkerIds     []string               `protobuf:"bytes,11,rep,name=worker_ids,json=workerIds,proto3" json:"worker_ids,omitempty"`
 	Holders       []*WhyHolder           `protobuf:"bytes,12,rep,name=holders,proto3" json:"holders,omitempty"`
 	LeftMs        int64                  `protobuf:"varint,13,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"`
+	Detail        bool                   `protobuf:"varint,14,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -398,6 +408,13 @@ func (x *WhyReason) GetLeftMs() int64 {
 		return x.LeftMs
 	}
 	return 0
+}
+
+func (x *WhyReason) GetDetail() bool {
+	if x != nil {
+		return x.Detail
+	}
+	return false
 }
 
 type WhyHolder struct {
@@ -1425,7 +1442,7 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x14cluster/v1/why.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x1c\n" +
 	"\n" +
 	"WhyRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x89\x04\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xa1\x04\n" +
 	"\aWhyView\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -1446,7 +1463,8 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x06age_ms\x18\x10 \x01(\x03R\x05ageMs\x12\x18\n" +
 	"\aversion\x18\x11 \x01(\x03R\aversion\x12\x1a\n" +
 	"\bposition\x18\x12 \x01(\x03R\bposition\x12\x18\n" +
-	"\asummary\x18\x13 \x01(\tR\asummary\"\xe1\x02\n" +
+	"\asummary\x18\x13 \x01(\tR\asummary\x12\x16\n" +
+	"\x06remedy\x18\x14 \x01(\tR\x06remedy\"\xf9\x02\n" +
 	"\tWhyReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -1462,7 +1480,8 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"worker_ids\x18\v \x03(\tR\tworkerIds\x126\n" +
 	"\aholders\x18\f \x03(\v2\x1c.hearth.cluster.v1.WhyHolderR\aholders\x12\x17\n" +
-	"\aleft_ms\x18\r \x01(\x03R\x06leftMs\"u\n" +
+	"\aleft_ms\x18\r \x01(\x03R\x06leftMs\x12\x16\n" +
+	"\x06detail\x18\x0e \x01(\bR\x06detail\"u\n" +
 	"\tWhyHolder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
