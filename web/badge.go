@@ -72,7 +72,7 @@ func jobBadge(job api.JobView) badge {
 	case heldUp && job.Failures > 0:
 		b.Tone, b.Note = toneWarning, "waits after failures"
 	case heldUp && job.State == model.JobRunning:
-		b.Tone, b.Note = tonePending, "waits for executors"
+		b.Tone, b.Note = toneWarning, "has no executor"
 	case heldUp && job.Wait.Position > 0:
 		b.Note = fmt.Sprintf("position %s in the queue", number(job.Wait.Position))
 	}

@@ -27,7 +27,7 @@ func TestBadges_GreenOnlyIfHealthyOrSucceeded(t *testing.T) {
 		"retrying":         {running(2, api.WaitView{Code: api.WhyBackoff}), badge{"RUNNING", toneWarning, "retrying"}},
 		"failed indexes":   {jobBadge(array), badge{"RUNNING", toneWarning, "has failed indexes"}},
 		"at its limit":     {running(2, api.WaitView{Never: true}), badge{"RUNNING", toneHealthy, ""}},
-		"no executor yet":  {running(0, api.WaitView{}), badge{"RUNNING", tonePending, "waits for executors"}},
+		"no executor yet":  {running(0, api.WaitView{}), badge{"RUNNING", toneWarning, "has no executor"}},
 		"no executor ever": {running(0, api.WaitView{Never: true}), badge{"RUNNING", toneWarning, "cannot start"}},
 		"never starts":     {waiting(api.WaitView{Never: true}), badge{"WAITING", toneWarning, "cannot start"}},
 		"failed, and waits": {

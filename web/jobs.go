@@ -85,6 +85,8 @@ func jobNote(job api.JobView) string {
 		return ""
 	case job.Crashing && job.Reason != "": // the failure matters more than the wait for the next try
 		return job.Reason
+	case job.Wait != nil && job.Wait.Summary == api.SummaryCouldGrow: // normal on a busy cluster
+		return job.Wait.Summary
 	case job.Wait != nil:
 		return cmp.Or(job.Wait.Text, job.Reason)
 	}

@@ -60,6 +60,14 @@ func TestJobsPage_SaysWhyJobsWait(t *testing.T) {
 		"needs 16 GiB per executor; the largest worker offers 8 GiB")
 }
 
+func TestJobNote_IsShortIfTheJobCouldOnlyGrow(t *testing.T) {
+	t.Parallel()
+	wait := &api.WaitView{Summary: api.SummaryCouldGrow, Text: "the job needs 4 cores"}
+	if got := jobNote(api.JobView{State: model.JobRunning, Wait: wait}); got != wait.Summary {
+		t.Errorf("got %q, want %q", got, wait.Summary)
+	}
+}
+
 func TestJobsPage_HidesReasonsOfOthers(t *testing.T) {
 	t.Parallel()
 	s := newFake()

@@ -185,3 +185,15 @@ func TestJobs_PauseBeforeARetryIsAWait(t *testing.T) {
 		}
 	}
 }
+
+// Spark asks for one executor of 4 cores and has two of 1 core. "2 of 1" would hide that it lacks half of its cores.
+func TestJobs_ElasticTargetMakesUpForSmallExecutors(t *testing.T) {
+	r, size := newListRig(t), model.Profile{Cores: 4, MinCores: 1, MemoryMiB: 4096}
+	a := &model.Job{
+		ID: "app-1", State: model.JobRunning, Spec: model.JobSpec{Kind: model.KindSpark, Profile: size},
+		Profiles: map[int]model.Profile{0: size}, Targets: map[int]int{0: 1}, Live: map[int]int{0: 2}, LiveCores: 2,
+	}
+	if got := r.views.appView(r.View(), a, r.who); got.Target != 3 || !got.ElasticExecutors {
+		t.Errorf("got the target %d and elastic %t, want 3 and true", got.Target, got.ElasticExecutors)
+	}
+}

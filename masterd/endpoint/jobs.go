@@ -37,7 +37,7 @@ func addLatestApp(job *api.JobView, app api.JobView) {
 	}
 	job.ExecutorCores, job.MemoryMiB, job.Overhead = app.ExecutorCores, app.MemoryMiB, app.Overhead
 	job.CoresMax, job.MinExecutors, job.Prefer = app.CoresMax, app.MinExecutors, app.Prefer
-	job.DriverAddr, job.Sizing = app.DriverAddr, app.Sizing
+	job.DriverAddr, job.Sizing, job.ElasticExecutors = app.DriverAddr, app.Sizing, app.ElasticExecutors
 	if !app.Terminal {
 		job.UIURL = app.UIURL
 	}

@@ -139,9 +139,16 @@ func (s *UserServerService) ConnectServers(
 ) (out api.ConnectServersView, err error) {
 	v, caller := s.View(), auth.CallerOf(ctx)
 	out.Version, out.Staleness = api.ViewVersion, s.Views.staleness(v)
+	waitOf := s.Views.waits(v, caller.Reader())
 	out.Servers, out.NextPageToken, err = list[*model.UserServer, api.ConnectServerView]{
 		name: "Spark Connect servers", from: v.ConnectServersFrom,
-		row: func(server *model.UserServer) api.ConnectServerView { return connectServerView(v, caller, server) },
+		row: func(server *model.UserServer) api.ConnectServerView {
+			view := connectServerView(v, caller, server)
+			if d, ok := v.Job(server.Driver); ok {
+				view.Wait = waitOf(d)
+			}
+			return view
+		},
 	}.page(page)
 	return out, err
 }

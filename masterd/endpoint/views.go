@@ -360,6 +360,7 @@ func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView 
 	av := vs.jobView(v, a)
 	av.Cores, av.CoresMax, av.Used = a.CoresGranted, a.Spec.CoresMax, vs.Stats.Sums().App(a)
 	av.ExecutorCores, av.MemoryMiB = a.Spec.Profile.Cores, a.Spec.Profile.MemoryMiB
+	av.ElasticExecutors = a.Spec.Profile.Elastic()
 	av.Overhead = api.OverheadView(a.Spec.Profile.Overhead)
 	av.Completed, av.Completions = a.Completed, a.Spec.Completions
 	switch {
@@ -379,10 +380,13 @@ func (vs *Views) appView(v *fsm.View, a *model.Job, who api.Reader) api.JobView 
 	for _, n := range a.Live {
 		av.Live += n
 	}
-	for _, t := range a.Targets {
+	for profile, t := range a.Targets {
 		if t == model.TargetUnlimited {
 			av.Target = model.TargetUnlimited
 			break
+		}
+		if t > 0 && a.Profiles[profile].Elastic() {
+			t = max(t, model.Wanted(a, profile))
 		}
 		av.Target += t
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -30,7 +29,7 @@ func wants(a *model.Job) []want {
 }
 
 // capped reports whether left cores are too few for one executor.
-func (w *want) capped(left int) bool { return left < max(w.size.Cores, 1) }
+func (w *want) capped(left int) bool { return left < w.size.FewestCores() }
 
 func anyWithNever(reasons []api.WhyReason, never bool) bool {
 	return slices.ContainsFunc(reasons, func(r api.WhyReason) bool { return r.Never == never })
@@ -67,6 +66,7 @@ func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 	reasons = append(reasons, x.portInUse(a)...)
 	if out.Waiting {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
+		out.Remedy = x.remedy(a, reasons)
 	} else if a.Spec.Kind == model.KindSpark {
 		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
 	}
@@ -140,6 +140,7 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 	if len(reasons) > maxReasons {
 		reasons = reasons[:maxReasons]
 	}
+	markDetails(reasons)
 	for i := range reasons {
 		r := &reasons[i]
 		if r.Holders == nil {
@@ -157,9 +158,13 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 	out.Never = out.Waiting && anyWithNever(reasons, true) && !slices.ContainsFunc(reasons, func(r api.WhyReason) bool {
 		return !r.Never && r.Code != api.WhyBorrowing && r.Code != api.WhyPortInUse && r.Code != api.WhyCrashing
 	})
-	out.Text = model.TrimReason(join(reasons))
+	out.Text = join(reasons)
+	if out.Remedy != "" {
+		out.Text += "; " + out.Remedy
+	}
+	out.Text = model.TrimReason(out.Text)
 	if out.Waiting {
-		out.Summary = summary(reasons)
+		out.Summary = summary(&out, reasons)
 	}
 	return out
 }
@@ -316,8 +321,6 @@ func (x *Explainer) profile(a *model.Job, w *want) []api.WhyReason {
 	}
 	for i := range out {
 		out[i].Profile = w.profile
-		// The cached text is shared by all applications with the same request.
-		out[i].Text = strings.Replace(out[i].Text, " "+string(a.ID)+" (", " its own executors (", 1)
 	}
 	return out
 }

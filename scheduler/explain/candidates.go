@@ -19,12 +19,17 @@ type requester struct {
 
 func (x *Explainer) requesterOf(j *model.Job) requester { return requester{j, x.v.Excluded(j)} }
 
+// fitFor is fit for a requester that may have exclusions.
+func (x *Explainer) fitFor(n *need, c requester) *fitting {
+	if len(c.barred) > 0 {
+		return x.fit(*n).without(c)
+	}
+	return x.fit(*n)
+}
+
 // place reports whether n fits now and explains the result.
 func (x *Explainer) place(n *need, c requester) (room bool, reasons []api.WhyReason) {
-	f := x.fit(*n)
-	if len(c.barred) > 0 {
-		f = f.without(c)
-	}
+	f := x.fitFor(n, c)
 	if !f.evaluated {
 		f.evaluated = true
 		f.room, f.reasons = x.evaluate(f, c)
@@ -109,6 +114,7 @@ func (x *Explainer) evaluate(f *fitting, c requester) (room bool, reasons []api.
 			available = append(available, i)
 		} else {
 			full = append(full, i)
+			f.noteSmaller(x.workers[i].free)
 		}
 	}
 	if now >= max(n.gang, 1) {
@@ -119,27 +125,26 @@ func (x *Explainer) evaluate(f *fitting, c requester) (room bool, reasons []api.
 		}}
 	}
 	if n.gang > 1 {
-		reasons = append(reasons, x.gang(n, now, available, len(full) == 0))
+		reasons = append(reasons, x.gang(n, now, available, open))
 	}
 	return false, slices.Concat(reasons, x.busy(n, full, open), x.leftOver(n, full), others)
 }
 
-// gang explains how much of a gang fits now. alone means that no worker is full, so no BUSY reason
-// follows and this one must list the holders.
-func (x *Explainer) gang(n *need, now int, available []int, alone bool) api.WhyReason {
+// gang explains how much of a gang fits now, and who holds the resource that is the scarcest for it.
+func (x *Explainer) gang(n *need, now int, available, open []int) api.WhyReason {
 	r := api.WhyReason{
 		Code: api.WhyGang, Need: int64(n.gang), Have: int64(now), Missing: int64(n.gang - now),
 		Workers: len(available), WorkerIDs: x.named(available),
-		Text: fmt.Sprintf("the gang needs %s; there is capacity for %d", model.Plural(n.gang, n.what), now),
+		Text: fmt.Sprintf("the gang needs %s, but there is capacity for %d", model.Plural(n.gang, n.what), now),
 	}
-	if alone {
-		var more int
-		r.Holders, more = x.holders(api.ResourceCores, available)
-		if len(r.Holders) > 0 {
-			r.Text = fmt.Sprintf("the job is waiting behind %s: %s",
-				textHolders(r.Holders, more, api.ResourceCores), r.Text)
+	enoughFor := func(resource string) (executors int64) {
+		for _, i := range open {
+			executors += amountOf(x.workers[i].free, resource) / max(n.amount(resource), 1)
 		}
+		return executors
 	}
+	scarcest := slices.MinFunc(n.names(), func(a, b string) int { return cmp.Compare(enoughFor(a), enoughFor(b)) })
+	x.holdersOn(scarcest, open).addTo(&r)
 	return r
 }
 
@@ -269,17 +274,18 @@ func (x *Explainer) busy(n *need, full, open []int) []api.WhyReason {
 		if len(full) < len(open) {
 			occupied = open
 		}
-		holders, more := x.holders(s.resource, occupied)
 		r := api.WhyReason{
 			Code: api.WhyBusy, Resource: s.resource, Need: s.need, Have: s.have, Missing: s.need - s.have,
-			Workers: len(s.at), WorkerIDs: x.named(s.at), Holders: holders,
+			Workers: len(s.at), WorkerIDs: x.named(s.at),
+			Detail: len(out) > 0 && out[0].Workers == len(full), // the first shortage rules out every worker
 		}
-		who := "the job"
-		if len(holders) > 0 {
-			who = fmt.Sprintf("the job is waiting behind %s: it", textHolders(holders, more, s.resource))
+		r.Text = fmt.Sprintf("the job needs %s, but %s free", n.request(s.resource), atMost(s.resource, s.have))
+		if len(s.at) < len(x.workers) {
+			r.Text += " on " + capable(len(s.at), len(open))
+		} else if s.have > 0 {
+			r.Text += " on any worker"
 		}
-		r.Text = fmt.Sprintf("%s needs %s on one worker, and %s free on %s",
-			who, n.quantity(s.resource), atMost(s.resource, s.have), capable(len(s.at), len(open)))
+		x.holdersOn(s.resource, occupied).addTo(&r)
 		out = append(out, r)
 	}
 	return out
@@ -289,7 +295,7 @@ func atMost(resource string, n int64) string {
 	if n <= 0 {
 		return "none is"
 	}
-	return "at most " + quantity(resource, n) + isOrAre(n)
+	return "at most " + number(resource, n) + isOrAre(n)
 }
 
 // leftOver reports free cores that are too fragmented to use.

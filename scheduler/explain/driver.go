@@ -16,7 +16,9 @@ func (x *Explainer) queuedDriver(d *model.Job, out api.Why) api.Why {
 	out.Waiting, out.AgeMs = true, max(0, x.v.Tick()-since)
 	reasons := x.queued(d)
 	reasons = slices.Concat(reasons, x.preemption(d, model.ProfileDefault, since, reasons), x.oversizedExecutors(d))
-	return finish(out, x.withYield(d.ID, reasons))
+	reasons = x.withYield(d.ID, reasons)
+	out.Remedy = x.remedy(d, reasons)
+	return finish(out, reasons)
 }
 
 // placedDriver completes out for a driver that has a process. If it has applications, Wanted and Live count their
@@ -24,13 +26,9 @@ func (x *Explainer) queuedDriver(d *model.Job, out api.Why) api.Why {
 func (x *Explainer) placedDriver(d *model.Job, out api.Why) api.Why {
 	out.Wanted, out.Cores = 0, d.Spec.Profile.Cores
 	var waiting, others []api.WhyReason
-	hasApps := false
-	x.v.DriverApps(d.ID, func(a *model.Job) bool {
-		if a.Spec.MergedInto() == "" {
-			return true
-		}
+	apps := x.mergedApps(d)
+	for _, a := range apps {
 		app := x.Job(a)
-		hasApps = true
 		out.Live += app.Live
 		out.Cores += app.Cores
 		if out.Wanted == model.TargetUnlimited || app.Wanted == model.TargetUnlimited {
@@ -39,19 +37,34 @@ func (x *Explainer) placedDriver(d *model.Job, out api.Why) api.Why {
 			out.Wanted += app.Wanted
 		}
 		if app.Waiting {
-			nameApplication(a.ID, app.Reasons)
-			out.Waiting = true
+			if len(apps) > 1 {
+				nameApplication(a.ID, app.Reasons)
+			}
+			out.Waiting, out.Remedy = true, cmp.Or(out.Remedy, app.Remedy)
 			out.AgeMs = max(out.AgeMs, app.AgeMs)
 			waiting = append(waiting, app.Reasons...)
 		} else {
 			others = append(others, app.Reasons...)
 		}
-		return len(waiting) < maxReasons
-	})
-	if !hasApps {
+		if len(waiting) >= maxReasons {
+			break
+		}
+	}
+	if len(apps) == 0 {
 		out.Wanted, out.Live, others = 1, 1, x.oversizedExecutors(d)
 	}
 	return finish(out, slices.Concat(waiting, x.process(d), x.crashes(d), others, x.borrowedMemory(d)))
+}
+
+// mergedApps returns the active applications that form one job with a driver.
+func (x *Explainer) mergedApps(d *model.Job) (apps []*model.Job) {
+	x.v.DriverApps(d.ID, func(a *model.Job) bool {
+		if a.Spec.MergedInto() != "" {
+			apps = append(apps, a)
+		}
+		return true
+	})
+	return apps
 }
 
 // nameApplication says in the first of an application's reasons which one it is, because a driver can have several.
@@ -176,16 +189,16 @@ func (x *Explainer) driverLimits(n *need) []api.WhyReason {
 			Text: fmt.Sprintf("%s placed; max_drivers is %d", isAre(placed, "driver"), most),
 		})
 	}
-	if x.settings.DriverShareMilli == 0 {
-		return out
-	}
-	if cores, most := x.v.DriverCores(); cores+n.cores > most {
+	if cores, most := x.v.DriverCores(); x.settings.DriverShareMilli > 0 && cores+n.cores > most {
 		out = append(out, api.WhyReason{
 			Code: api.WhyDriverShare, Resource: api.ResourceCores, Need: int64(n.cores), Have: int64(cores),
 			Missing: int64(cores + n.cores - most), Limit: int64(most), Never: n.cores > most,
 			Text: fmt.Sprintf("drivers use %d of the %s allowed by driver_share %s; this driver needs %d",
 				cores, model.Plural(most, "core"), model.FormatShare(x.settings.DriverShareMilli), n.cores),
 		})
+	}
+	if len(out) > 0 && !out[0].Never {
+		x.driverHolders().addTo(&out[0])
 	}
 	return out
 }

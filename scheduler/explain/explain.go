@@ -65,10 +65,11 @@ type Explainer struct {
 	settings  model.Settings
 	workers   []worker // sorted by ID
 	sizes     map[string]*fitting
-	allocated map[model.WorkerID][]holding // built lazily
-	shares    map[string][]api.WhyHolder   // top holders by name of the limit
-	releases  map[string]string            // text of WhySparkRelease, by required labels
-	planned   map[model.JobID]bool         // IDs that a pass would place now; built lazily
+	allocated map[model.WorkerID][]*model.Executor // built lazily
+	shares    map[string]holders                   // by name of the limit
+	drivers   *holders                             // built lazily
+	releases  map[string]string                    // text of WhySparkRelease, by required labels
+	planned   map[model.JobID]bool                 // IDs that a pass would place now; built lazily
 
 	yields int // explanations that have named idle processes
 
@@ -98,7 +99,7 @@ func New(v View, opt Options) *Explainer {
 	x := &Explainer{
 		v: v, opt: opt, settings: v.Settings(),
 		sizes:    make(map[string]*fitting),
-		shares:   make(map[string][]api.WhyHolder),
+		shares:   make(map[string]holders),
 		releases: make(map[string]string),
 	}
 	v.PresentWorkers(func(w *model.Worker, used model.Usage) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/test/enumtest"
 )
 
-const busyBehindB = "BUSY the job is waiting behind b (100 % of cores): it needs 2 cores on one worker, and none is free on the only worker that could run it"
+const busyBehindB = "BUSY the job needs 2 cores per executor, but none is free; ben holds 4 cores (b.py)"
 
 // contended fills a worker with two executors of ben's application b, for which ann's a waits.
 func (s *state) contended(policy model.SchedulingPolicy) (a, b *model.Job) {
@@ -124,8 +124,7 @@ var cases = []struct {
 		s.run(b, "w2", 4, model.ExecutorRunning)
 		s.app("a", 1, 1, 1024)
 		return "a", Options{}
-	}, false, []string{"BUSY the job is waiting behind app-1 (100 % of cores): " +
-		"it needs 1 core on one worker, and none is free on 2 of the 2 workers that could run it"}},
+	}, false, []string{"BUSY the job needs 1 core per executor, but none is free; ann holds 8 cores (app-1.py)"}},
 	{"fragmented and queued", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.run(s.app("b", 1, 3, 1024), "w1", 3, model.ExecutorRunning)
@@ -133,9 +132,9 @@ var cases = []struct {
 		s.app("a", 1, 3, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY the job is waiting behind b (75 % of cores): it needs 3 cores on one worker, and at most 1 core is free on the only worker that could run it",
+		"BUSY the job needs 3 cores per executor, but at most 1 is free on any worker; ann holds 3 cores (b.py)",
 		"LEFT_OVER 1 core is left over on one worker, but each executor needs 3",
-		"AHEAD 1 job is ahead in the queue (c)",
+		"AHEAD 1 job is ahead in the queue, starting with ann's c.py",
 	}},
 	{"different shortage per worker", func(s *state) (string, Options) {
 		s.worker("w1", 4, 4096, 0)
@@ -148,8 +147,8 @@ var cases = []struct {
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY the job is waiting behind c (100 % of cores): it needs 2 cores on one worker, and none is free on 1 of the 2 workers that could run it",
-		"BUSY the job is waiting behind b (100 % of memory): it needs 1 GiB on one worker, and none is free on 1 of the 2 workers that could run it",
+		"BUSY the job needs 2 cores per executor, but none is free on 1 of the 2 workers that could run it; ann holds 4 cores (c.py)",
+		"BUSY the job needs 1 GiB per executor, but none is free on 1 of the 2 workers that could run it; ann holds 4 GiB (b.py)",
 	}},
 	{"another user holds everything under fifo", func(s *state) (string, Options) {
 		s.contended(model.PolicyFIFO)
@@ -162,12 +161,12 @@ var cases = []struct {
 		a, _ := s.contended(model.PolicyFair)
 		a.SubmittedTick = s.tick - 2000
 		return "a", Options{}
-	}, false, []string{busyBehindB, "PREEMPTING preemption starts in 3s, and will probably stop b/1"}},
+	}, false, []string{busyBehindB, "PREEMPTING preemption starts in 3s, and will probably take from ben's b.py"}},
 	{"victim is stopping", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
 		a.Holds, s.executors[1].PreemptTick = []model.Hold{{Worker: "w1", Cores: 2}}, s.tick+4000
 		return "a", Options{}
-	}, false, []string{"PREEMPTING 2 cores are held for the job on w1; 1 preempted executor is stopping (b/1) and will exit within 14s"}},
+	}, false, []string{"PREEMPTING 2 cores are held for the job on w1; 1 preempted executor is stopping (ben's b.py) and will exit within 14s"}},
 	{"holder is at its fair share", func(s *state) (string, Options) {
 		s.contended(model.PolicyFair)
 		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 3}}
@@ -181,14 +180,14 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		busyBehindB,
-		"RESERVED the job reserved 2 cores 2s ago; once enough older jobs have ended, it preempts the executors that started after the reservation",
+		"RESERVED the job has reserved 2 cores, and gets its turn once enough older jobs have ended",
 		heavyKeepsItsPart,
 	}},
 	{"borrower of a reservation", func(s *state) (string, Options) {
 		a, _ := s.contended(model.PolicyFair)
 		a.ReservedTick, s.executors[1].PlacedTick = s.tick-2000, s.tick
 		return "b", Options{}
-	}, false, []string{"BORROWING 1 executor is borrowing capacity that is reserved for a of user ann, and may be preempted for it"}},
+	}, false, []string{"BORROWING 1 executor is borrowing capacity that is reserved for ann's a.py, and may be preempted for it"}},
 	{"protected work cannot borrow", func(s *state) (string, Options) {
 		s.settings.Policy, s.settings.Queues = model.PolicyFair, []model.Queue{{Name: "prod", Weight: 1, Protected: true}}
 		s.worker("w1", 4, 8192, 0)
@@ -197,8 +196,8 @@ var cases = []struct {
 		a.Spec.Queue, s.run(a, "w1", 1, model.ExecutorRunning).PlacedTick = "prod", s.tick
 		return "a", Options{}
 	}, false, []string{
-		"WITHHELD free capacity is reserved for g of user ann, which could not take it back from this job",
-		"AHEAD 1 job is ahead in the queue (g)",
+		"WITHHELD free capacity is reserved for ann's g.py, which could not take it back from this job",
+		"AHEAD 1 job is ahead in the queue, starting with ann's g.py",
 	}},
 	{"holder is protected", func(s *state) (string, Options) {
 		_, b := s.contended(model.PolicyFair)
@@ -209,7 +208,10 @@ var cases = []struct {
 		_, b := s.contended(model.PolicyFair)
 		b.Spec.User = "ann"
 		return "a", Options{}
-	}, false, []string{busyBehindB, "NO_PREEMPTION the job cannot preempt: the jobs of user ann preempt each other only for a reservation"}},
+	}, false, []string{
+		strings.Replace(busyBehindB, "ben", "ann", 1),
+		"NO_PREEMPTION the job cannot preempt: the jobs of user ann preempt each other only for a reservation",
+	}},
 	{"only worker excluded", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.app("a", 1, 1, 1024).Excluded = []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 90_000}}
@@ -221,7 +223,7 @@ var cases = []struct {
 		s.worker("w3", 4, 8192, 0).Overcommitted = true
 		s.app("a", 1, 1, 1024)
 		return "a", Options{WorkerBlocked: func(id model.WorkerID) bool { return id == "w2" }}
-	}, false, []string{"WORKERS_AWAY 3 of the 3 workers that could run it are unavailable: 1 DRAINING, 1 overcommitted, 1 unresponsive (w1, w2, w3)"}},
+	}, false, []string{"WORKERS_AWAY the 3 workers that could run it are unavailable: 1 DRAINING, 1 overcommitted, 1 unresponsive (w1, w2, w3)"}},
 	{"gang does not fit now", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.worker("w2", 4, 8192, 0)
@@ -229,8 +231,8 @@ var cases = []struct {
 		s.app("a", 4, 2, 1024).Spec.MinExecutors = 4
 		return "a", Options{}
 	}, false, []string{
-		"GANG the gang needs 4 executors; there is capacity for 2",
-		"BUSY the job is waiting behind b (50 % of cores): it needs 2 cores on one worker, and none is free on 1 of the 2 workers that could run it",
+		"GANG the gang needs 4 executors, but there is capacity for 2; ann holds 4 cores (b.py)",
+		"BUSY the job needs 2 cores per executor, but none is free on 1 of the 2 workers that could run it; ann holds 4 cores (b.py)",
 	}},
 	{"gang partly fits on every worker", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
@@ -240,14 +242,13 @@ var cases = []struct {
 		s.run(b, "w2", 3, model.ExecutorRunning)
 		s.app("a", 4, 1, 1024).Spec.MinExecutors = 4
 		return "a", Options{}
-	}, false, []string{"GANG the job is waiting behind b (75 % of cores): the gang needs 4 executors; there is capacity for 2"}},
+	}, false, []string{"GANG the gang needs 4 executors, but there is capacity for 2; ann holds 6 cores (b.py)"}},
 	{"blocked by own executors", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.run(s.app("a", 2, 3, 1024), "w1", 3, model.ExecutorRunning)
 		return "a", Options{}
 	}, false, []string{
-		"BUSY the job is waiting behind its own executors (75 % of cores): " +
-			"it needs 3 cores on one worker, and at most 1 core is free on the only worker that could run it",
+		"BUSY the job needs 3 cores per executor, but at most 1 is free on any worker; ann holds 3 cores (a.py)",
 		"LEFT_OVER 1 core is left over on one worker, but each executor needs 3",
 	}},
 	{"backoff and exclusion", func(s *state) (string, Options) {
@@ -315,7 +316,7 @@ var cases = []struct {
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
 	}, false, []string{
-		"USER_CAP 3 of 4 cores are allocated, limited by user_cores for user ann",
+		"USER_CAP 3 of 4 cores are allocated, limited by user_cores for user ann; ann holds 3 cores (b.py)",
 		"LEFT_OVER the limit leaves only 1 core, but each executor needs 2",
 	}},
 	{"queue cap", func(s *state) (string, Options) {
@@ -326,7 +327,7 @@ var cases = []struct {
 		s.run(b, "w1", 4, model.ExecutorRunning)
 		s.app("a", 1, 2, 1024).Spec.Queue = "batch"
 		return "a", Options{}
-	}, false, []string{"QUEUE_CAP 4 of 4 cores are allocated, limited by max_cores for queue batch"}},
+	}, false, []string{"QUEUE_CAP 4 of 4 cores are allocated, limited by max_cores for queue batch; ann holds 4 cores (b.py)"}},
 	{"user memory", func(s *state) (string, Options) {
 		s.settings.UserMemoryMiB = 4096
 		s.worker("w1", 8, 8192, 0)
@@ -334,7 +335,7 @@ var cases = []struct {
 		s.app("a", 1, 1, 2048)
 		return "a", Options{}
 	}, false, []string{
-		"USER_CAP 3 GiB of 4 GiB are allocated, limited by user_memory for user ann",
+		"USER_CAP 3 GiB of 4 GiB are allocated, limited by user_memory for user ann; ann holds 3 GiB (b.py)",
 		"LEFT_OVER the limit leaves only 1 GiB, but each executor needs 2 GiB",
 	}},
 	{"driver larger than its user's limit", func(s *state) (string, Options) {
@@ -349,7 +350,7 @@ var cases = []struct {
 		s.sparkDriver("driver-1", "w1")
 		s.driver("driver-2", 1, 512)
 		return "driver-2", Options{}
-	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB are allocated, limited by max_memory for queue default"}},
+	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB are allocated, limited by max_memory for queue default; ben holds 512 MiB (driver-1.py)"}},
 	{"no room for executors within the user's limit", func(s *state) (string, Options) {
 		s.settings.UserCores = 2
 		s.worker("w1", 8, 8192, 0)
@@ -368,7 +369,7 @@ var cases = []struct {
 		s.app("b", 1, 2, 1024)
 		s.app("a", 1, 2, 1024)
 		return "a", Options{}
-	}, false, []string{"AHEAD 1 job is ahead in the queue (b)"}},
+	}, false, []string{"AHEAD 1 job is ahead in the queue, starting with ann's b.py"}},
 	{"starting", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.run(s.app("a", 1, 2, 1024), "w1", 2, model.ExecutorLaunching)
@@ -398,7 +399,7 @@ var cases = []struct {
 		s.driver("driver-2", 1, 512)
 		s.driver("driver-3", 1, 512)
 		return "driver-3", Options{}
-	}, false, []string{"MAX_DRIVERS 1 driver is placed; max_drivers is 1", "AHEAD 1 driver is ahead in the queue (driver-2)"}},
+	}, false, []string{"MAX_DRIVERS 1 driver is placed; max_drivers is 1", "AHEAD 1 driver is ahead in the queue, starting with ben's driver-2.py"}},
 	{"driver share", func(s *state) (string, Options) {
 		s.settings.DriverShareMilli = 250
 		s.worker("w1", 8, 8192, 0)
@@ -418,8 +419,7 @@ var cases = []struct {
 		s.run(s.app("a", 1, 1, 512), "w1", 1, model.ExecutorRunning)
 		s.sparkDriver("driver-2", "")
 		return "driver-2", Options{}
-	}, false, []string{noHeadroom, "BUSY the job is waiting behind a (50 % of cores), driver-1 (50 % of cores): " +
-		"it needs 1 core on one worker, and none is free on the only worker that could run it"}},
+	}, false, []string{noHeadroom, "BUSY the job needs 1 core for its driver, but none is free; ann holds 1 core (a.py) and ben 1 (driver-1.py)"}},
 	{"no headroom even alone", func(s *state) (string, Options) {
 		s.worker("w1", 1, 8192, 0)
 		s.sparkDriver("driver-1", "")
@@ -431,7 +431,7 @@ var cases = []struct {
 		s.worker("w2", 1, 8192, 0).State = model.WorkerDrained
 		s.sparkDriver("driver-1", "")
 		return "driver-1", Options{}
-	}, false, []string{"DRIVER_HEADROOM starting the driver on w1 would leave no room for Spark executors: wait, " + textHeadroomFix}},
+	}, false, []string{"DRIVER_HEADROOM starting the driver would leave no room for Spark executors: wait, " + textHeadroomFix}},
 	{"headroom is off", func(s *state) (string, Options) {
 		s.settings.DriverHeadroom = false
 		s.worker("w1", 1, 8192, 0)
@@ -457,8 +457,7 @@ var cases = []struct {
 	}, false, []string{"ENDING the driver is terminating on w1 (STUCK)"}},
 }
 
-const noHeadroom = "DRIVER_HEADROOM starting the driver on w1 would leave no room for Spark executors " +
-	"beside 1 other driver (driver-1): wait, " + textHeadroomFix
+const noHeadroom = "DRIVER_HEADROOM starting the driver would leave no room for Spark executors; for drivers, ben holds 1 core (driver-1.py)"
 
 func explain(t *testing.T, s *state, id string, opt Options) api.Why {
 	t.Helper()
@@ -508,7 +507,7 @@ func TestExplain_LastExecutorOfAScope(t *testing.T) {
 		s.run(b, "w1", 1, model.ExecutorRunning)
 		s.app("a", 1, 1, 512).Spec.Queue = tc.claimantQueue
 		reasons := explain(t, s, "a", Options{}).Reasons
-		got, want := reasons[len(reasons)-1].Text, "b is spared because it has its user's last executor"
+		got, want := reasons[len(reasons)-1].Text, tc.holder+"'s b.py is spared because it has its user's last executor"
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want it to contain %q", scope, got, want)
 		}
@@ -574,8 +573,13 @@ func TestExplain_DriverWaitsWithItsApplication(t *testing.T) {
 	}
 	a.Spec.Kind = model.KindTasks
 	got, app := New(s, Options{}).Job(s.drivers[0]), New(s, Options{}).Job(a)
-	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != strings.Replace(app.Text, "the job", "application app-1", 1) {
+	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != app.Text {
 		t.Errorf("got %+v, want the reasons of %+v", got, app)
+	}
+	s.app("app-2", 0, 1, 512).Spec.Driver = "driver-1"
+	want := strings.Replace(app.Text, "the job", "application app-1", 1)
+	if got := New(s, Options{}).Job(s.drivers[0]).Text; got != want {
+		t.Errorf("with two applications: got %q, want %q", got, want)
 	}
 }
 
@@ -593,7 +597,7 @@ func TestExplain_NumericFields(t *testing.T) {
 	if r.Resource != api.ResourceCores || r.Need != 3 || r.Have != 1 || r.Missing != 2 || r.Workers != 1 {
 		t.Errorf("%+v: want 3 cores needed, 1 free, 2 missing on 1 worker", r)
 	}
-	if len(r.Holders) != 1 || r.Holders[0] != (api.WhyHolder{ID: "b", Name: "name of b", User: "ann", Amount: 3, Percent: 75}) {
+	if len(r.Holders) != 1 || r.Holders[0] != (api.WhyHolder{ID: "b", Name: "b.py", User: "ann", Amount: 3, Percent: 75}) {
 		t.Errorf("holders %+v: want b with 3 cores, 75 %%", r.Holders)
 	}
 }

@@ -277,7 +277,7 @@ func (s *state) app(id string, executors, cores int, memoryMiB int64) *model.Job
 	p := model.Profile{Cores: cores, MemoryMiB: memoryMiB}
 	a := &model.Job{
 		ID: model.JobID(id), Number: uint64(len(s.apps)) + 1, State: model.JobWaiting, SubmittedTick: s.tick - 7000,
-		Spec:     model.JobSpec{Name: "name of " + id, User: "ann", Kind: model.KindTasks, Executors: executors, Profile: p},
+		Spec:     model.JobSpec{Name: id + ".py", User: "ann", Kind: model.KindTasks, Executors: executors, Profile: p},
 		Profiles: map[int]model.Profile{0: p}, Targets: map[int]int{0: executors}, Live: map[int]int{},
 	}
 	s.apps = append(s.apps, a)
@@ -295,6 +295,7 @@ func (s *state) run(a *model.Job, worker string, cores int, st model.ExecutorSta
 	a.State = model.JobRunning
 	if st.Live() {
 		a.Live[0]++
+		a.LiveCores += cores
 	} else {
 		a.Stopping++
 	}
@@ -307,7 +308,7 @@ func (s *state) driver(id string, cores int, memoryMiB int64) *model.Job {
 	p := model.Profile{Cores: cores, MemoryMiB: memoryMiB}
 	d := &model.Job{
 		ID: model.JobID(id), Number: uint64(len(s.drivers)) + 1, State: model.JobWaiting, SubmittedTick: s.tick - 5000,
-		Spec:     model.JobSpec{Kind: model.KindDriver, Profile: p, Name: "name of " + id, User: "ben"},
+		Spec:     model.JobSpec{Kind: model.KindDriver, Profile: p, Name: id + ".py", User: "ben"},
 		Profiles: map[int]model.Profile{0: p}, Targets: map[int]int{0: 1}, Live: map[int]int{},
 	}
 	s.drivers = append(s.drivers, d)

@@ -10,7 +10,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// need is the resource request of one executor or driver.
+// need is the resource request of one executor or driver. If the scheduler chooses its size, it is the smallest.
 type need struct {
 	cores     int // at least 1, even if the profile leaves cores unset
 	memoryMiB int64
@@ -19,18 +19,24 @@ type need struct {
 	require   map[string]string // required labels
 	gang      int               // executors to place atomically; below 2 means no gang
 	oneEach   bool              // cores unset: one executor per worker
+	elastic   bool              // the executor may also be larger
 	what      string            // "executor" or "driver"
 	spark     bool              // the request comes from Spark settings
 	profile   int
 }
 
-func needOf(j *model.Job, profile int) need {
-	size := j.Profiles[profile]
-	n := need{
-		cores: max(size.Cores, 1), memoryMiB: size.MemoryMiB, overhead: size.Overhead, resources: size.Resources,
-		require: j.Spec.Require, what: "executor", oneEach: size.Cores == 0,
-		spark: j.Spec.Kind == model.KindSpark || j.Spec.SparkSubmit, profile: profile,
+// executorNeed returns the need of the smallest executor of p.
+func executorNeed(p model.Profile, require map[string]string) need {
+	size := p.Smallest()
+	return need{
+		cores: size.Cores, memoryMiB: size.MemoryMiB, overhead: size.Overhead, resources: size.Resources,
+		require: require, what: "executor", oneEach: p.Cores == 0, elastic: p.Elastic(),
 	}
+}
+
+func needOf(j *model.Job, profile int) need {
+	n := executorNeed(j.Profiles[profile], j.Spec.Require)
+	n.spark, n.profile = j.Spec.Kind == model.KindSpark || j.Spec.SparkSubmit, profile
 	if j.IsDriver() {
 		n.what = "driver"
 	}
@@ -59,7 +65,7 @@ func (n *need) key() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s/%d/%d/%d/%t", n.what, n.cores, n.memoryMiB, n.gang, n.oneEach)
 	if n.spark { // the advice depends on the profile
-		fmt.Fprintf(&b, "/spark%d%v", n.profile, n.overhead)
+		fmt.Fprintf(&b, "/spark%d%v%t", n.profile, n.overhead, n.elastic)
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.resources)) {
 		fmt.Fprintf(&b, "/%q=%d", name, n.resources[name])
@@ -119,6 +125,20 @@ type fitting struct {
 	room      bool
 	reasons   []api.WhyReason
 	excluding map[exclusionsKey]*fitting
+
+	// The request would fit now if it had only fewerCores, or only lessMemoryMiB. Each is 0 if it would not.
+	fewerCores    int
+	lessMemoryMiB int64
+}
+
+// noteSmaller records which smaller request would fit on a worker that is too full for the whole.
+func (f *fitting) noteSmaller(free model.Free) {
+	if model.Fits(free, 1, f.need.memoryMiB, f.need.resources) {
+		f.fewerCores = max(f.fewerCores, free.Cores)
+	}
+	if model.Fits(free, f.need.cores, 0, f.need.resources) {
+		f.lessMemoryMiB = max(f.lessMemoryMiB, free.MemoryMiB)
+	}
 }
 
 // fit returns the eligible workers for n. It scans the workers once per distinct request.
@@ -188,10 +208,12 @@ type short struct {
 	at         []int // positions of the workers
 }
 
-// shortages lists the resources that the given workers lack, most widespread first.
+// shortages lists the resources that the given workers lack, most widespread first. In a tie, named resources come
+// first, because a job can do with fewer cores but hardly without its GPU.
 func (x *Explainer) shortages(n *need, at []int) []short {
 	var out []short
-	for _, name := range n.names() {
+	names := n.names()
+	for _, name := range slices.Concat(names[2:], names[:2]) {
 		s := short{resource: name, need: n.amount(name)}
 		for _, i := range at {
 			if have := amountOf(x.workers[i].free, name); have < s.need {

@@ -17,7 +17,6 @@ const textHeadroomFix = "use a smaller driver or executors, add workers, " +
 type headroom struct {
 	now     *scheduler.Headroom // schedulable workers and placed drivers, as in a pass
 	alone   *scheduler.Headroom // all workers, without drivers
-	holders []api.WhyHolder     // placed drivers
 	reasons map[string][]api.WhyReason
 }
 
@@ -37,7 +36,6 @@ func (x *Explainer) newHeadroom() *headroom {
 	}
 	x.v.HoldingDrivers(func(d *model.Job) bool {
 		h.now.Add(&d.Spec, d.Worker)
-		h.holders = append(h.holders, holderOf(d, int64(d.Spec.Profile.Cores)))
 		return true
 	})
 	return h
@@ -86,29 +84,21 @@ func (x *Explainer) lackOfHeadroom(d *model.Job, n, executor *need) []api.WhyRea
 	if len(at) == 0 {
 		return nil
 	}
-	workers := x.named(at)
-	text := fmt.Sprintf("starting the driver on %s would leave no room for Spark executors", x.joinWorkers(workers))
 	r := api.WhyReason{
-		Code: api.WhyDriverHeadroom, Workers: len(at), WorkerIDs: workers, Text: text,
-		Holders: h.holders[:min(len(h.holders), maxNamed)],
+		Code: api.WhyDriverHeadroom, Workers: len(at), WorkerIDs: x.named(at),
+		Text: "starting the driver would leave no room for Spark executors",
 	}
-	if len(h.holders) > 0 {
-		var ids []string
-		for _, holder := range r.Holders {
-			ids = append(ids, holder.ID)
-		}
-		r.Text += fmt.Sprintf(" beside %s (%s)", model.Plural(len(h.holders), "other driver"), joinIDs(ids))
+	x.driverHolders().addTo(&r)
+	if len(r.Holders) == 0 {
+		r.Text += ": wait, " + textHeadroomFix
 	}
-	r.Text += ": wait, " + textHeadroomFix
 	return []api.WhyReason{r}
 }
 
 func needOfExecutors(d *model.Job) need {
-	p := d.Spec.ExecutorProfile
-	return need{
-		cores: max(p.Cores, 1), memoryMiB: p.MemoryMiB, overhead: p.Overhead, resources: p.Resources,
-		require: d.Spec.ExecutorRequire, what: "executor", spark: true,
-	}
+	n := executorNeed(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire)
+	n.spark = true
+	return n
 }
 
 // oversizedExecutors warns a driver without an application if its declared executors fit on no worker.

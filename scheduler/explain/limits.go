@@ -1,11 +1,8 @@
 package explain
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -99,56 +96,42 @@ func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 		if n.gang > 1 {
 			what = fmt.Sprintf("%s for a gang of %s", quantity(l.resource, step), model.Plural(n.gang, n.what))
 		}
-		r.Text = fmt.Sprintf("the job needs %s; %s is %s", what, l.name, l.number(l.most))
+		r.Text = fmt.Sprintf("the job needs %s; %s is %s", what, l.name, number(l.resource, l.most))
 		return []api.WhyReason{r}
 	}
 	r.Text = fmt.Sprintf("%s of %s%s allocated, limited by %s",
-		l.number(l.holds), quantity(l.resource, l.most), isOrAre(l.most), l.name)
+		number(l.resource, l.holds), quantity(l.resource, l.most), isOrAre(l.most), l.name)
 	if !fixed {
-		r.Holders = x.holdersWithin(l)
+		x.holdersWithin(l).addTo(&r)
 	}
 	out := []api.WhyReason{r}
 	if left > 0 && n.gang <= 1 {
 		out = append(out, api.WhyReason{
 			Code: api.WhyLeftOver, Resource: l.resource, Need: step, Have: left, Never: fixed,
 			Text: fmt.Sprintf("the limit leaves only %s, but %s needs %s",
-				quantity(l.resource, left), n.subject(), l.number(step)),
+				quantity(l.resource, left), n.subject(), number(l.resource, step)),
 		})
 	}
 	return out
 }
 
-// number formats an amount in a sentence that already names the resource.
-func (l *limit) number(n int64) string {
-	if l.resource == api.ResourceMemory {
-		return size(n)
+// holdersWithin returns the jobs that use a user's or queue's limit.
+func (x *Explainer) holdersWithin(l *limit) holders {
+	if h, known := x.shares[l.name]; known {
+		return h
 	}
-	return strconv.FormatInt(n, 10)
-}
-
-// holdersWithin returns the jobs that use the most of a user's or queue's limit.
-func (x *Explainer) holdersWithin(l *limit) []api.WhyHolder {
-	if list, known := x.shares[l.name]; known {
-		return list
-	}
-	list := []api.WhyHolder{}
+	amounts := make(map[model.JobID]int64)
 	add := func(j *model.Job, cores int, memoryMiB int64) bool {
-		h := holderOf(j, amountOf(model.Free{Cores: cores, MemoryMiB: memoryMiB}, l.resource))
-		if scopes := j.Tenant().Scopes(); h.Amount > 0 && slices.Contains(scopes[:], l.scope) {
-			h.Percent = int(100 * h.Amount / l.most)
-			list = append(list, h)
+		if scopes := j.Tenant().Scopes(); slices.Contains(scopes[:], l.scope) {
+			amounts[j.ID] = amountOf(model.Free{Cores: cores, MemoryMiB: memoryMiB}, l.resource)
 		}
 		return true
 	}
 	x.v.ActiveApps(func(a *model.Job) bool { return add(a, model.CoresCounted(a), a.MemoryGrantedMiB) })
 	// These include the drivers that have only a hold, and so have not been granted anything.
 	x.v.HoldingDrivers(func(d *model.Job) bool { return add(d, d.Spec.Profile.Cores, d.Spec.Profile.MemoryMiB) })
-	slices.SortFunc(list, func(a, b api.WhyHolder) int {
-		return cmp.Or(cmp.Compare(b.Amount, a.Amount), strings.Compare(a.ID, b.ID))
-	})
-	list = list[:min(len(list), maxNamed)]
-	x.shares[l.name] = list
-	return list
+	x.shares[l.name] = x.newHolders(l.resource, amounts, l.most)
+	return x.shares[l.name]
 }
 
 // ending reports terminating executors that still count against the application's limit.

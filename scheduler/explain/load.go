@@ -156,8 +156,16 @@ func (c *census) addApp(a *model.Job) {
 		if left < n.cores*max(n.gang, 1) {
 			continue
 		}
+		wantsAll := w.wanted >= model.MaxExecutors && left == math.MaxInt
+		if n.elastic && !wantsAll {
+			cores := c.addElastic(a, &w, left)
+			if left < math.MaxInt {
+				left -= cores
+			}
+			continue
+		}
 		count, amount := missing(&w, &n, left)
-		if w.wanted >= model.MaxExecutors && left == math.MaxInt {
+		if wantsAll {
 			l.wantsAll = true
 			if model.CoresCounted(a) > 0 {
 				count = 0 // no number of workers would be enough
@@ -172,6 +180,29 @@ func (c *census) addApp(a *model.Job) {
 			c.admit(a.Tenant(), &n, count, model.HoldCount(a, w.profile))
 		}
 	}
+}
+
+// addElastic adds the cores that an Elastic profile lacks within left cores, and returns them. They count as
+// executors of the full size, and a smaller one for the rest.
+func (c *census) addElastic(a *model.Job, w *want, left int) int {
+	t, full := a.Tenant(), w.size.Cores
+	held := model.CoresWithHolds(a) - a.LiveCores
+	cores := max(0, min(model.UnmetCores(a, w.profile)+held, left))
+	forEachSize := func(cores int, f func(n *need, count int)) {
+		f(new(executorNeed(w.size.WithCores(full), a.Spec.Require)), cores/full)
+		if rest := w.size.CoresWithin(cores % full); rest > 0 {
+			f(new(executorNeed(w.size.WithCores(rest), a.Spec.Require)), 1)
+		}
+	}
+	forEachSize(cores, func(n *need, count int) { c.addWaiting(c.load(t), model.Amount{}.Plus(count, n.size())) })
+	if a.Quarantined || c.v.BacksOff(a.ID) {
+		return cores
+	}
+	forEachSize(held, func(n *need, count int) { c.admit(t, n, count, count) })
+	inQueue, _ := c.settings.Queue(t.Queue).Limit().Left(c.charged[model.QueueScope(t.Queue)])
+	ofUser, _ := c.settings.UserLimit(t.User).Left(c.charged[model.UserScope(t.User)])
+	forEachSize(max(0, min(cores-held, inQueue, ofUser)), func(n *need, count int) { c.admit(t, n, count, 0) })
+	return cores
 }
 
 // missing returns the executors that a profile lacks within left cores, and their total size. If

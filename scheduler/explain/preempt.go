@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -41,23 +40,12 @@ func (x *Explainer) stopping(holds []model.Hold) []api.WhyReason {
 	}
 	r.Text = fmt.Sprintf("%s held for the job on %s", isAre(int(r.Have), "core"), x.joinWorkers(r.WorkerIDs))
 	if len(victims) > 0 {
-		r.Text += fmt.Sprintf("; %s stopping (%s)", isAre(len(victims), "preempted executor"), textVictims(victims))
+		r.Text += fmt.Sprintf("; %s stopping (%s)", isAre(len(victims), "preempted executor"), x.textJobsOf(victims))
 	}
 	if r.LeftMs > 0 {
 		r.Text += " and will exit within " + seconds(r.LeftMs)
 	}
 	return []api.WhyReason{r}
-}
-
-func textVictims(victims []*model.Executor) string {
-	var names []string
-	for _, e := range victims[:min(len(victims), maxNamed)] {
-		names = append(names, e.Ref().String())
-	}
-	if more := len(victims) - len(names); more > 0 {
-		return fmt.Sprintf("%s and %d more", joinIDs(names), more)
-	}
-	return joinIDs(names)
 }
 
 // prospect is the result of a search for a claim.
@@ -70,24 +58,22 @@ type prospect struct {
 // cannot. since is when the profile began to wait. The leader's own time starts later after a failover.
 func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons []api.WhyReason) []api.WhyReason {
 	d := new(fairshare.DemandOf(j, profile, x.settings))
-	var holders []model.JobID
+	var list []api.WhyHolder
 	for _, r := range reasons {
 		if r.Code == api.WhyDriverHeadroom {
 			return nil // only the exit of a driver helps
 		}
-		for _, h := range r.Holders {
-			if r.Code == api.WhyBusy || r.Code == api.WhyGang || r.Code == api.WhyQueueCap {
-				holders = append(holders, model.JobID(h.ID))
-			}
+		if r.Code == api.WhyBusy || r.Code == api.WhyGang || r.Code == api.WhyQueueCap {
+			list = append(list, r.Holders...)
 		}
 	}
-	rival := slices.ContainsFunc(holders, func(id model.JobID) bool {
-		holder, ok := x.v.Job(id)
-		return ok && !holder.IsDriver() && holder.Tenant() != d.Tenant
-	})
-	no := func(text string) []api.WhyReason { return []api.WhyReason{{Code: api.WhyNoPreemption, Text: text}} }
+	rivals := x.rivals(j, list)
+	ofOthers := slices.ContainsFunc(rivals, func(a *model.Job) bool { return a.Tenant() != d.Tenant })
+	no := func(text string) []api.WhyReason {
+		return []api.WhyReason{{Code: api.WhyNoPreemption, Text: text, Detail: j.Live[profile] > 0}}
+	}
 	switch {
-	case len(holders) == 0, !x.settings.Preempts() && !rival:
+	case len(list) == 0, !x.settings.Preempts() && !ofOthers:
 		return nil
 	case !x.fair():
 		return no("policy is fifo, so nothing is preempted (an operator can run `hearth settings set policy=fair`)")
@@ -101,7 +87,7 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	}
 	p := x.prospectOf(j, d)
 	if !p.ok {
-		return append(x.reserved(d), no("the job cannot preempt: "+x.obstacles(d, holders))...)
+		return append(x.reserved(d), no("the job cannot preempt: "+x.obstacle(d, rivals))...)
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
 	r.Text = "preemption is about to make room for the job"
@@ -109,7 +95,7 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 		r.Text = "preemption starts in " + seconds(r.LeftMs)
 	}
 	if len(p.victims) > 0 {
-		r.Text += ", and will probably stop " + textVictims(p.victims)
+		r.Text += ", and will probably take from " + x.textJobsOf(p.victims)
 	}
 	return []api.WhyReason{r}
 }
@@ -133,26 +119,28 @@ func (x *Explainer) prospectOf(j *model.Job, d *fairshare.Demand) prospect {
 	return p
 }
 
-// obstacles says why none of the holders can be preempted.
-func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.JobID) string {
-	var texts []string
-	for _, id := range holders {
-		if text := x.obstacle(d, id); !slices.Contains(texts, text) {
-			texts = append(texts, text)
+// rivals returns the applications of the holders, other than j, that have executors.
+func (x *Explainer) rivals(j *model.Job, list []api.WhyHolder) (apps []*model.Job) {
+	for _, h := range list {
+		if holder, ok := x.v.Job(model.JobID(h.ID)); ok && holder.IsDriver() {
+			apps = append(apps, x.mergedApps(holder)...)
+		} else if ok {
+			apps = append(apps, holder)
 		}
 	}
-	return strings.Join(texts, ", and ")
+	return slices.DeleteFunc(apps, func(a *model.Job) bool { return a.ID == j.ID || a.CoresGranted == 0 })
 }
 
-func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
-	a, ok := x.v.Job(holder)
-	if !ok || a.IsDriver() {
-		return "a driver is preempted only for a queue with a higher priority"
+// obstacle says why the first of the rivals, which is the largest, cannot be preempted.
+func (x *Explainer) obstacle(d *fairshare.Demand, rivals []*model.Job) string {
+	if len(rivals) == 0 {
+		return "no other job has executors there, and a driver yields only to a queue with a higher priority"
 	}
+	a := rivals[0]
 	t, q := d.Tenant, x.settings.Queue(a.Spec.QueueName())
 	switch {
 	case len(a.Live) == 0:
-		return fmt.Sprintf("%s is already stopping", a.ID)
+		return fmt.Sprintf("%s is already stopping", x.textJob(a))
 	case a.Tenant() == t:
 		return fmt.Sprintf("the jobs of user %s preempt each other only for a reservation", t.User)
 	case q.Protected:
@@ -160,10 +148,10 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.JobID) string {
 	case q.Priority > x.settings.Queue(t.Queue).Priority:
 		return fmt.Sprintf("queue %s has a higher priority", q.Name)
 	case q.Priority < x.settings.Queue(t.Queue).Priority:
-		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
+		return fmt.Sprintf("stopping %s would not free enough on one worker", x.textJob(a))
 	}
 	if protection := x.protection(d, a); protection != fairshare.Unprotected {
-		return fmt.Sprintf("%s is spared because it %s", a.ID, protection)
+		return fmt.Sprintf("%s is spared because it %s", x.textJob(a), protection)
 	}
 	return fmt.Sprintf("preemption would leave %s with less of their fair share than %s",
 		x.standing(a.Tenant(), t), x.standing(t, t))

@@ -34,7 +34,7 @@ func (x *Explainer) newWaitQueue(jobs []*model.Job) *waitQueue {
 			for _, w := range wants(j) {
 				missing += w.wanted - w.live
 			}
-			l.first = append(l.first, holderOf(j, int64(missing)))
+			l.first = append(l.first, x.holderOf(j, int64(missing)))
 		}
 	}
 	return l
@@ -47,19 +47,11 @@ func (l *waitQueue) ahead(id model.JobID) []api.WhyReason {
 		return nil
 	}
 	r := api.WhyReason{Code: api.WhyAhead, Have: int64(n), Holders: l.first[:min(n, len(l.first))]}
-	ids := make([]string, 0, len(r.Holders))
-	for _, h := range r.Holders {
-		ids = append(ids, h.ID)
-	}
-	more := ""
-	if n > len(ids) {
-		more = fmt.Sprintf(" and %d more", n-len(ids))
-	}
 	what := "job"
 	if model.IsDriver(id) {
 		what = "driver" // drivers have a queue of their own
 	}
-	r.Text = fmt.Sprintf("%s ahead in the queue (%s%s)", isAre(n, what), joinIDs(ids), more)
+	r.Text = fmt.Sprintf("%s ahead in the queue, starting with %s", isAre(n, what), textHolder(r.Holders[0]))
 	return []api.WhyReason{r}
 }
 
@@ -149,9 +141,8 @@ func (x *Explainer) next(id model.JobID, ahead, room []api.WhyReason) []api.WhyR
 		h := x.waiter(against[0].For)
 		return append([]api.WhyReason{{
 			Code: api.WhyWithheld, Holders: []api.WhyHolder{h},
-			Text: fmt.Sprintf(
-				"free capacity is reserved for %s of user %s, which could not take it back from this job",
-				h.ID, h.User),
+			Text: fmt.Sprintf("free capacity is reserved for %s, which could not take it back from this job",
+				textHolder(h)),
 		}}, ahead...)
 	}
 	if len(ahead) > 0 {

@@ -26,7 +26,7 @@ func (x *Explainer) review() {
 // waiter names a job that has a reservation.
 func (x *Explainer) waiter(id model.JobID) api.WhyHolder {
 	j, _ := x.v.Job(id)
-	return api.WhyHolder{ID: string(id), Name: j.Spec.Name, User: j.Tenant().User}
+	return x.holderOf(j, 0)
 }
 
 // reserved explains a reservation to its waiter.
@@ -43,9 +43,8 @@ func (x *Explainer) reserved(d *fairshare.Demand) []api.WhyReason {
 	}
 	return []api.WhyReason{{
 		Code: api.WhyReserved, Resource: api.ResourceCores, Need: int64(d.MinClaim().Cores),
-		Text: fmt.Sprintf(
-			"the job reserved %s %s ago; once %s, it preempts the executors that started after the reservation",
-			model.Plural(d.MinClaim().Cores, "core"), seconds(x.v.Tick()-d.ReservedTick), condition),
+		Text: fmt.Sprintf("the job has reserved %s, and gets its turn once %s",
+			model.Plural(d.MinClaim().Cores, "core"), condition),
 	}}
 }
 
@@ -66,7 +65,7 @@ func (x *Explainer) borrowing(a *model.Job) []api.WhyReason {
 				return true
 			}
 			w, _, ok := x.v.SchedulableWorker(e.Worker)
-			if ok && model.HasLabels(w, r.Require) && w.Offer.Amount().Covers(r.Size.Amount(max(r.Size.Cores, 1))) {
+			if ok && model.HasLabels(w, r.Require) && w.Offer.Amount().Covers(r.Size.Amount(r.Size.FewestCores())) {
 				n++
 			}
 			return true
@@ -75,8 +74,8 @@ func (x *Explainer) borrowing(a *model.Job) []api.WhyReason {
 			return []api.WhyReason{{
 				Code: api.WhyBorrowing, Have: int64(n), Holders: []api.WhyHolder{h},
 				Text: fmt.Sprintf(
-					"%s borrowing capacity that is reserved for %s of user %s, and may be preempted for it",
-					isAre(n, "executor"), h.ID, h.User),
+					"%s borrowing capacity that is reserved for %s, and may be preempted for it",
+					isAre(n, "executor"), textHolder(h)),
 			}}
 		}
 	}

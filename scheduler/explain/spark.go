@@ -95,6 +95,8 @@ func sparkFix(n *need, resource string) string {
 		return ""
 	case n.profile != model.ProfileDefault:
 		return fmt.Sprintf(": lower the request in resource profile %d", n.profile)
+	case n.elastic && resource == api.ResourceCores:
+		return ": lower spark.task.cpus"
 	case resource == "":
 		return fmt.Sprintf(": lower spark.%[1]s.cores or spark.%[1]s.memory", n.what)
 	case resource == api.ResourceMemory && n.overhead.MiB() > 0:

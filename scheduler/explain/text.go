@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
@@ -24,6 +25,14 @@ func quantity(resource string, n int64) string {
 	return fmt.Sprintf("%d %s", n, resource)
 }
 
+// number formats an amount in a sentence that already names the resource.
+func number(resource string, n int64) string {
+	if resource == api.ResourceMemory {
+		return size(n)
+	}
+	return strconv.FormatInt(n, 10)
+}
+
 // size formats MiB as GiB if that is exact to one decimal.
 func size(mib int64) string {
 	if mib >= 1024 && mib*10%1024 == 0 {
@@ -36,6 +45,9 @@ func size(mib int64) string {
 func capable(n, of int) string {
 	if of == 1 {
 		return "the only worker that could run it"
+	}
+	if n == of {
+		return fmt.Sprintf("the %d workers that could run it", n)
 	}
 	return fmt.Sprintf("%d of the %d workers that could run it", n, of)
 }
@@ -93,7 +105,7 @@ func (x *Explainer) joinWorkers(ids []model.WorkerID) string {
 	return joinIDs(names)
 }
 
-// noun names a resource as in "100 % of the cores".
+// noun names a resource as flags and settings do.
 func noun(resource string) string {
 	switch resource {
 	case api.ResourceCores:
@@ -115,6 +127,9 @@ func (n *need) quantity(resource string) string {
 
 // request formats what one process needs, as in "4 cores per executor".
 func (n *need) request(resource string) string {
+	if n.elastic {
+		return "at least " + n.quantity(resource) + " per executor"
+	}
 	if n.what == "executor" {
 		return n.quantity(resource) + " per executor"
 	}
@@ -154,19 +169,6 @@ func textLabels(labels map[string]string) string {
 	return strings.Join(parts, ", ")
 }
 
-// textHolders formats holders as "app-1 (100 % of cores), app-2 (…)".
-func textHolders(list []api.WhyHolder, more int, resource string) string {
-	parts := make([]string, 0, len(list))
-	for _, h := range list {
-		parts = append(parts, fmt.Sprintf("%s (%d %% of %s)", h.ID, h.Percent, noun(resource)))
-	}
-	text := strings.Join(parts, ", ")
-	if more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
-
 // seconds formats a remaining time, rounded up so that it is never shown as 0.
 func seconds(milli int64) string {
 	return model.FormatMs((milli + 999) / 1000 * 1000)
@@ -183,11 +185,22 @@ func states(byCause map[string]int) string {
 
 // join builds the one-line summary.
 func join(reasons []api.WhyReason) string {
-	parts := make([]string, 0, len(reasons))
+	var parts []string
 	for _, r := range reasons {
-		parts = append(parts, r.Text)
+		if !r.Detail {
+			parts = append(parts, r.Text)
+		}
 	}
 	return strings.Join(parts, "; ")
+}
+
+// joinAnd lists one or more parts as "a, b and c".
+func joinAnd(parts []string) string {
+	last := len(parts) - 1
+	if last == 0 {
+		return parts[0]
+	}
+	return strings.Join(parts[:last], ", ") + " and " + parts[last]
 }
 
 func isOrAre(n int64) string {

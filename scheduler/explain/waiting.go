@@ -129,12 +129,41 @@ func (x *Explainer) Position(id model.JobID) int {
 }
 
 // summary returns the first reason of a waiting job in at most api.MaxWaitSummary characters. It quotes no process, so
-// every reader may see it.
-func summary(reasons []api.WhyReason) string {
+// every reader may see it. The state RUNNING does not tell whether a job has executors, so the summary does.
+func summary(why *api.Why, reasons []api.WhyReason) string {
 	if len(reasons) == 0 {
 		return "waiting for executors"
 	}
 	r := &reasons[0]
+	cause, contended := contentions()[r.Code]
+	if !contended || r.Never || why.State != string(model.JobRunning) {
+		return reasonSummary(r)
+	}
+	if why.Live == 0 {
+		return "no executor: " + cause
+	}
+	if r.Profile != model.ProfileDefault { // its stage cannot use the other executors
+		return reasonSummary(r)
+	}
+	return api.SummaryCouldGrow
+}
+
+// contentions has a few words for each code that means a lack of capacity, and not a fault of the job.
+func contentions() map[api.WhyCode]string {
+	return map[api.WhyCode]string{
+		api.WhyBusy:        "cluster is busy",
+		api.WhyGang:        "cluster is busy",
+		api.WhyAhead:       "others go first",
+		api.WhyWithheld:    "others go first",
+		api.WhyWorkersAway: "workers away",
+		api.WhyUserCap:     "user's limit",
+		api.WhyQueueCap:    "queue's limit",
+		api.WhyPreempting:  "making room",
+		api.WhyNext:        "about to start",
+	}
+}
+
+func reasonSummary(r *api.WhyReason) string {
 	var specific string
 	switch {
 	case r.Code == api.WhyBackoff && r.LeftMs > 0:

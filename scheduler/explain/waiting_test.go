@@ -14,8 +14,10 @@ func TestSummary_FitsATableForEveryCode(t *testing.T) {
 	for _, code := range enumtest.Values[api.WhyCode](t, "../../api") {
 		huge := api.WhyReason{Code: code, Resource: strings.Repeat("x", 64), Need: 1 << 60, Have: 1 << 60, LeftMs: model.MaxRetryDelayMs - 1000}
 		for _, r := range []api.WhyReason{{Code: code, Resource: api.ResourceCores}, huge} {
-			if got := summary([]api.WhyReason{r}); got == "" || utf8.RuneCountInString(got) > api.MaxWaitSummary {
-				t.Errorf("%s: got %q, want 1 to %d characters", code, got, api.MaxWaitSummary)
+			for _, state := range []model.JobState{model.JobWaiting, model.JobRunning} {
+				if got := summary(&api.Why{State: string(state)}, []api.WhyReason{r}); got == "" || utf8.RuneCountInString(got) > api.MaxWaitSummary {
+					t.Errorf("%s: got %q, want 1 to %d characters", code, got, api.MaxWaitSummary)
+				}
 			}
 		}
 	}
@@ -29,7 +31,7 @@ func TestSummary_NamesTheAmount(t *testing.T) {
 		"retrying in 25s":           {Code: api.WhyBackoff, LeftMs: 24_001},
 		"behind 1 job":              {Code: api.WhyAhead, Have: 1},
 	} {
-		if got := summary([]api.WhyReason{r}); got != want {
+		if got := reasonSummary(&r); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

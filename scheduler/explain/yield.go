@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/hearthd/hearth/api"
@@ -24,23 +25,22 @@ func (x *Explainer) withYield(id model.JobID, reasons []api.WhyReason) []api.Why
 		return reasons
 	}
 	x.yields++
-	var names []string
-	for _, p := range chosen[:min(len(chosen), maxNamed)] {
-		name := "Spark Connect server " + string(p.Driver)
-		if !model.IsDriver(p.Process.Job) {
-			name = "executor " + p.Process.String()
-		}
-		names = append(names, name)
+	name := "an executor of "
+	if model.IsDriver(chosen[0].Process.Job) {
+		name = ""
 	}
-	if more := len(chosen) - len(names); more > 0 {
-		names = append(names, model.Plural(more, "other"))
+	if server, ok := x.v.Job(chosen[0].Driver); ok {
+		name += "the idle Spark Connect server of " + textName(server.Tenant().User)
+	}
+	if more := len(chosen) - 1; more > 0 {
+		name += fmt.Sprintf(" and %d more", more)
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: chosen[0].LeftMs}
 	when := "now to make room for the job"
 	if r.LeftMs > 0 {
 		when = "in " + seconds(r.LeftMs) + " to make room for the job, unless used again"
 	}
-	r.Text = "idle " + joinIDs(names) + " will be stopped " + when
+	r.Text = name + " will be stopped " + when
 	if r.LeftMs > 0 && x.hasExecutors(chosen[0].Process.Job) {
 		r.Text = "the job may start as soon as Spark releases a notebook's idle executors, " +
 			"usually within a minute or two; otherwise, " + r.Text

@@ -96,7 +96,7 @@ func TestSimReservation_LendsAndSurvivesFailover(t *testing.T) {
 		late := submitJob(c, "cy", 3, 1, "forever")
 		stays(c, map[model.JobID]int{old: 1, wide: 0, late: 3})
 		for id, want := range map[model.JobID]string{
-			wide: "reserved 4 cores", late: "3 executors are borrowing capacity that is reserved for " + string(wide) + " of user ben",
+			wide: "reserved 4 cores", late: "3 executors are borrowing capacity that is reserved for ben's ",
 		} {
 			if why, err := c.Client().Why(t.Context(), string(id)); err != nil || !strings.Contains(why.Text, want) {
 				t.Errorf("why %s = %q, %v; want %q", id, why.Text, err, want)

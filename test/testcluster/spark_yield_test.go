@@ -215,10 +215,15 @@ func TestSimSparkYield_ChoosesServers(t *testing.T) {
 	}
 }
 
+func (r *yieldRig) userOf(s *yieldingServer) string {
+	d, _ := r.c.View().Job(s.id)
+	return d.Spec.User
+}
+
 func TestSimSparkYield_SessionKeepsIdleTimeAcrossFailover(t *testing.T) {
 	withYieldRig(t, []serverUse{runsQuery, openSession}, func(_ *testing.T, r *yieldRig) {
 		app, s := r.submit(2), r.servers[1]
-		r.wantWhy(app, "idle Spark Connect server "+string(s.id)+" will be stopped in 2")
+		r.wantWhy(app, "idle Spark Connect server of "+r.userOf(s)+" will be stopped in 2")
 		time.Sleep(10 * time.Second)
 		newLeader(r.c)
 		time.Sleep(time.Until(s.since.Add(yieldAfter - 6*time.Second)))
@@ -270,10 +275,10 @@ func TestSimSparkYield_LastExecutorGoesBeforeServer(t *testing.T) {
 				}
 				holder, next := r.servers[0], r.servers[1]
 				request(holder, 1)
-				cached := r.c.Running(holder.app, 1, 5*time.Second)[0]
+				r.c.Running(holder.app, 1, 5*time.Second)
 				request(holder, 0)
 				request(next, 1)
-				r.wantWhy(next.id, "idle executor "+cached.String()+" will be stopped")
+				r.wantWhy(next.id, "an executor of the idle Spark Connect server of "+r.userOf(holder)+" will be stopped")
 				r.c.Running(next.app, 1, yieldAfter)
 				r.wantYielded(next.app)
 			})

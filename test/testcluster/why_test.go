@@ -98,7 +98,7 @@ func TestSimWhy_ReasonsStayCurrent(t *testing.T) {
 		large := c.Submit(sized("large", 1, 16384))
 		awaitReason(c, reasonWithin, large, api.WhyNeverFits, "needs 16 GiB per executor; the largest worker offers 8 GiB")
 		second := c.Submit(sized("second", 1, 1024))
-		awaitReason(c, reasonWithin, second, api.WhyBusy, fmt.Sprintf("waiting behind %s (100 %% of cores)", first))
+		awaitReason(c, reasonWithin, second, api.WhyBusy, "holds 4 cores (first)")
 
 		leader := c.Settled(20 * time.Second)
 		c.KillMaster(leader)

@@ -88,15 +88,13 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 
 		var holders []model.JobID
 		for i := range 2 {
-			holders = append(holders, s.submit(fmt.Sprint("holds ", i), model.Profile{Cores: 4, MemoryMiB: 1024}, model.KindService, "sleep", "forever"))
+			holders = append(holders, s.submit(fmt.Sprint("holder", i), model.Profile{Cores: 4, MemoryMiB: 1024}, model.KindService, "sleep", "forever"))
 		}
 		for _, id := range holders {
 			c.Running(id, 1, 10*time.Second)
 		}
 		busy := s.submit("busy", model.Profile{Cores: 1, MemoryMiB: 1024}, model.KindService, "sleep", "forever")
-		for _, id := range holders {
-			s.awaitReason(m, busy, string(id))
-		}
+		s.awaitReason(m, busy, "holds 8 cores (holder0 and holder1)")
 		if v := runJSON[api.Why](s, "why", string(busy)); v.Reasons[0].Code != api.WhyBusy || v.Reasons[0].Never {
 			t.Errorf("got reasons %+v, want BUSY", v.Reasons)
 		}
@@ -117,7 +115,7 @@ func TestSimWhy_NamesResourceHolder(t *testing.T) {
 		c.AwaitWorkers(1, 10*time.Second)
 		greedy := func(name string) model.JobID { return c.Submit(testcluster.Sleepers(name, 100)) }
 		first, second := greedy("a"), greedy("b")
-		s.awaitReason(m, second, fmt.Sprintf("waiting behind %s (100 %% of cores)", first))
+		s.awaitReason(m, second, "holds 4 cores (a)")
 		c.Kill(second)
 		c.Kill(first)
 

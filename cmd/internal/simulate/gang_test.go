@@ -34,7 +34,7 @@ func TestGang_ReasonNamesReservation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := res.Final.Apps[4].Why; !strings.Contains(got, "2 executors are borrowing capacity that is reserved for G of user ben") {
+	if got := res.Final.Apps[4].Why; !strings.Contains(got, "2 executors are borrowing capacity that is reserved for ben's G") {
 		t.Errorf("reason for B is %q", got)
 	}
 }

@@ -236,6 +236,9 @@ func printExecutors(w io.Writer, v api.JobView) {
 		if v.ExecutorCores > 0 {
 			size = model.Plural(v.ExecutorCores, "core") + " and " + size
 		}
+		if v.ElasticExecutors {
+			size = "up to " + size
+		}
 		switch {
 		case v.Terminal:
 			field(w, "executors", size)

@@ -51,11 +51,15 @@ func newConnectList(s cmdutil.Streams) *cobra.Command {
 				cmd.PrintErrln("hearth: no Spark Connect servers; start yours with `hearth spark connect start`")
 				return nil
 			}
-			t := cmdutil.NewTable(w, "USER", "JOB", "STATE", "QUEUE", "SUBMITTED", "PROPERTIES").
-				Spare("SUBMITTED", "QUEUE").Shorten("PROPERTIES")
+			t := cmdutil.NewTable(w, "USER", "JOB", "STATE", "QUEUE", "SUBMITTED", "REASON", "PROPERTIES").
+				OmitEmpty("REASON").Spare("SUBMITTED", "QUEUE").Shorten("REASON", "PROPERTIES")
 			for _, server := range v.Servers {
+				reason := ""
+				if server.Wait != nil {
+					reason = server.Wait.Summary
+				}
 				t.Row(server.User, server.Driver, serverState(server.State), server.Queue,
-					cmdutil.Time(server.SubmittedAt), strings.Join(server.Properties, " "))
+					cmdutil.Time(server.SubmittedAt), reason, strings.Join(server.Properties, " "))
 			}
 			return t.Flush()
 		}, nil

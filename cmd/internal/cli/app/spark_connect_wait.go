@@ -107,7 +107,7 @@ func connectProgress(job api.JobView, why api.Why) (kind, text string) {
 		return "python", build
 	}
 	if len(why.Reasons) > 0 {
-		return string(why.Reasons[0].Code), why.Reasons[0].Text
+		return string(why.Reasons[0].Code), why.Text
 	}
 	return "spark", "Spark is starting"
 }

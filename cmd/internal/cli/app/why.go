@@ -62,7 +62,7 @@ func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, err
 	return v, err
 }
 
-// printWhy states the job's state, and then each reason in a paragraph of its own.
+// printWhy states the job's state, and then each reason and the remedy in a paragraph of its own.
 func printWhy(w io.Writer, v api.Why) error {
 	paragraphs := []string{stateSentence(v)}
 	if v.Never && v.Kind != whyScheduleKind {
@@ -77,6 +77,9 @@ func printWhy(w io.Writer, v api.Why) error {
 		paragraphs = append(paragraphs, sentence(cmp.Or(v.Text, "it is not waiting for anything")))
 	}
 	for _, r := range v.Reasons {
+		if r.Detail {
+			continue
+		}
 		text := sentence(r.Text)
 		if r.Profile != model.ProfileDefault {
 			text += fmt.Sprintf(" This concerns Spark's resource profile %d.", r.Profile)
@@ -85,6 +88,9 @@ func printWhy(w io.Writer, v api.Why) error {
 			text += " Waiting will not change that."
 		}
 		paragraphs = append(paragraphs, text)
+	}
+	if v.Remedy != "" {
+		paragraphs = append(paragraphs, sentence(v.Remedy))
 	}
 	for i, text := range paragraphs {
 		if i > 0 {
@@ -112,13 +118,16 @@ func stateSentence(v api.Why) string {
 	}
 	text := job + " is " + v.State
 	switch {
-	case v.Kind != api.WhyApp, v.State == string(model.JobWaiting): // a driver without applications counts itself
+	case v.State == string(model.JobWaiting):
+	case v.Waiting && v.Live == 0:
+		text += " without an executor"
+	case v.Kind != api.WhyApp && !v.Waiting: // a driver without applications counts itself
 	case v.Wanted <= 0 || v.Live > v.Wanted:
 		text += " with " + model.Plural(v.Live, "executor")
 	default:
 		text += fmt.Sprintf(" with %d of %s", v.Live, model.Plural(v.Wanted, "executor"))
 	}
-	if v.Waiting {
+	if v.Waiting && v.Summary != api.SummaryCouldGrow {
 		text += ", and has waited for " + cmdutil.SpanMs(v.AgeMs)
 	}
 	return text + "."

@@ -19,6 +19,10 @@ func TestWhy_AnswersInSentences(t *testing.T) {
 		"Job j (etl) is WAITING, and has waited for 3m20s. It can never start, unless you change the job, the\ncluster or a setting.\n\n" + tooLargeSentence: {
 			State: "WAITING", Wanted: 1, Waiting: true, Never: true, AgeMs: 200_400, Reasons: []api.WhyReason{tooLarge},
 		},
+		"Job j (etl) is RUNNING without an executor, and has waited for 5s.\n\nNone is free.\n\nWait.": {
+			Kind: api.WhyDriver, State: "RUNNING", Waiting: true, AgeMs: 5000, Remedy: "wait",
+			Reasons: []api.WhyReason{{Text: "none is free"}, {Text: "1 job is ahead", Detail: true}},
+		},
 		"Job j (etl) is RUNNING with 1 of 4 executors, and has waited for 5s.\n\n" + tooLargeSentence + " Waiting will not change that.\n\nuser_cores is 1.": {
 			State: "RUNNING", Live: 1, Wanted: 4, Waiting: true, AgeMs: 5000, Reasons: []api.WhyReason{tooLarge, {Text: "user_cores is 1"}},
 		},
