@@ -154,7 +154,8 @@ const (
 	WhyMaxDrivers WhyCode = "MAX_DRIVERS"
 	// WhyDriverShare means driver_share has been reached.
 	WhyDriverShare WhyCode = "DRIVER_SHARE"
-	// WhyDriverHeadroom means starting the driver would leave no room for Spark executors.
+	// WhyDriverHeadroom means starting the driver would leave no room for Spark executors. If that is so within
+	// its user's fair share, Have counts the Spark drivers that the user has started.
 	WhyDriverHeadroom WhyCode = "DRIVER_HEADROOM"
 	// WhySparkRelease means that several Spark releases match the application, so a worker may have
 	// chosen the wrong one.

@@ -102,3 +102,17 @@ func TestQueues_ElasticDemandIsTheMissingCores(t *testing.T) {
 		t.Errorf("demand (-want +got):\n%s", diff)
 	}
 }
+
+func TestWaiting_OrderOfAUsersSparkJobs(t *testing.T) {
+	s := newState()
+	s.settings.Policy = model.PolicyFair
+	s.worker("w1", 4, 8192, 0)
+	s.run(s.elasticApp("old", 2), "w1", 4, model.ExecutorRunning)
+	s.elasticApp("new", 2)
+	s.sparkDriver("driver-1", "")
+	s.sparkDriver("driver-2", "")
+	s.drivers[1].Connect = true
+	if diff := cmp.Diff([]model.JobID{"driver-2", "driver-1", "new", "old"}, New(s, Options{}).WaitingIDs()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}

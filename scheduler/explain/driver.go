@@ -167,6 +167,8 @@ func (x *Explainer) queued(d *model.Job) []api.WhyReason {
 		return out
 	case len(headroom) > 0 && headroom[0].Never:
 		return headroom
+	case !anyWithNever(out, true) && x.refuses(d):
+		return slices.Concat([]api.WhyReason{x.refusal(d)}, ahead)
 	case len(headroom) > 0 && room:
 		return append(headroom, ahead...)
 	case len(headroom) > 0:

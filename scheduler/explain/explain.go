@@ -75,6 +75,7 @@ type Explainer struct {
 
 	appQueue    *waitQueue // built lazily
 	driverQueue *waitQueue // built lazily
+	admission   *admission // built lazily
 	headroom    *headroom  // built lazily
 
 	positions map[model.JobID]int // in WaitingIDs, from 1; built lazily

@@ -210,7 +210,7 @@ var cases = []struct {
 		return "a", Options{}
 	}, false, []string{
 		strings.Replace(busyBehindB, "ben", "ann", 1),
-		"NO_PREEMPTION the job cannot preempt: the jobs of user ann preempt each other only for a reservation",
+		"NO_PREEMPTION the job cannot preempt: jobs of the same user run in order, unless both are Spark jobs",
 	}},
 	{"only worker excluded", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)

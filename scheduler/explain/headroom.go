@@ -10,6 +10,8 @@ import (
 	"github.com/hearthd/hearth/scheduler"
 )
 
+const textNoHeadroom = "starting the driver would leave no room for Spark executors"
+
 const textHeadroomFix = "use a smaller driver or executors, add workers, " +
 	"or run `hearth settings set driver_headroom=false`"
 
@@ -86,7 +88,7 @@ func (x *Explainer) lackOfHeadroom(d *model.Job, n, executor *need) []api.WhyRea
 	}
 	r := api.WhyReason{
 		Code: api.WhyDriverHeadroom, Workers: len(at), WorkerIDs: x.named(at),
-		Text: "starting the driver would leave no room for Spark executors",
+		Text: textNoHeadroom,
 	}
 	x.driverHolders().addTo(&r)
 	if len(r.Holders) == 0 {

@@ -111,6 +111,9 @@ func (x *Explainer) prospectOf(j *model.Job, d *fairshare.Demand) prospect {
 	x.review()
 	x.beginSearch()
 	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.GangSize, d.ReservedTick, j.IsDriver(), j.Excluded)
+	if d.Spark { // it may also preempt its own user's Spark jobs, depending on what it has
+		key += fmt.Sprint(" ", model.CoresWithHolds(j), x.search.Trial().Guaranteed[j.ID])
+	}
 	p, known := x.prospects[key]
 	if !known {
 		p.victims, p.ok = x.search.For(j, d.Profile)
@@ -141,8 +144,10 @@ func (x *Explainer) obstacle(d *fairshare.Demand, rivals []*model.Job) string {
 	switch {
 	case len(a.Live) == 0:
 		return fmt.Sprintf("%s is already stopping", x.textJob(a))
+	case a.Tenant() == t && d.Spark && a.IsSparkApp():
+		return fmt.Sprintf("a user's Spark jobs share equally, and %s cannot spare enough", x.textJob(a))
 	case a.Tenant() == t:
-		return fmt.Sprintf("the jobs of user %s preempt each other only for a reservation", t.User)
+		return "jobs of the same user run in order, unless both are Spark jobs"
 	case q.Protected:
 		return fmt.Sprintf("queue %s is not preemptible", q.Name)
 	case q.Priority > x.settings.Queue(t.Queue).Priority:
@@ -152,6 +157,10 @@ func (x *Explainer) obstacle(d *fairshare.Demand, rivals []*model.Job) string {
 	}
 	if protection := x.protection(d, a); protection != fairshare.Unprotected {
 		return fmt.Sprintf("%s is spared because it %s", x.textJob(a), protection)
+	}
+	splits := fairshare.Splits(a, model.ProfileDefault) && a.LiveCores > d.MinCores()
+	if _, live := totals(a); live == 1 && !splits && x.search.Trial().Guaranteed[a.ID] {
+		return x.textJob(a) + " would lose its last executor"
 	}
 	return fmt.Sprintf("preemption would leave %s with less of their fair share than %s",
 		x.standing(a.Tenant(), t), x.standing(t, t))

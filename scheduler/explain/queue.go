@@ -67,6 +67,9 @@ func (x *Explainer) waitingApps() *waitQueue {
 		}
 		return true
 	})
+	if x.fair() {
+		sortWithinTenants(apps, (*model.Job).IsSparkApp, fewestCoresFirst)
+	}
 	if x.fair() || len(x.settings.Queues) > 0 {
 		sortByTenant(x, apps, (*model.Job).Tenant)
 	}
@@ -81,10 +84,43 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 	}
 	drivers := slices.Collect(x.v.QueuedDrivers)
 	if x.fair() {
+		sortWithinTenants(drivers, (*model.Job).IsDriver, notebookFirst)
 		sortByTenant(x, drivers, (*model.Job).Tenant)
 	}
 	x.driverQueue = x.newWaitQueue(drivers)
 	return x.driverQueue
+}
+
+// sortWithinTenants sorts the selected jobs of each tenant among their own places. It is stable.
+func sortWithinTenants(jobs []*model.Job, selected func(*model.Job) bool, compare func(a, b *model.Job) int) {
+	own := make(map[model.Tenant][]*model.Job)
+	for _, j := range jobs {
+		if selected(j) {
+			own[j.Tenant()] = append(own[j.Tenant()], j)
+		}
+	}
+	for _, list := range own {
+		slices.SortStableFunc(list, compare)
+	}
+	for i, j := range jobs {
+		if t := j.Tenant(); selected(j) {
+			jobs[i], own[t] = own[t][0], own[t][1:]
+		}
+	}
+}
+
+func fewestCoresFirst(a, b *model.Job) int {
+	return cmp.Or(cmp.Compare(model.CoresWithHolds(a), model.CoresWithHolds(b)), scheduler.CompareSparkJobs(a, b))
+}
+
+func notebookFirst(a, b *model.Job) int {
+	switch {
+	case a.IsNotebook() == b.IsNotebook():
+		return 0
+	case a.IsNotebook():
+		return -1
+	}
+	return 1
 }
 
 func (x *Explainer) fair() bool { return x.settings.Policy == model.PolicyFair }

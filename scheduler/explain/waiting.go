@@ -172,6 +172,8 @@ func reasonSummary(r *api.WhyReason) string {
 		specific = "no worker has " + quantity(r.Resource, r.Need)
 	case r.Code == api.WhyBusy:
 		specific = "waiting for " + quantity(r.Resource, r.Need)
+	case r.Code == api.WhyDriverHeadroom && r.Have > 0:
+		specific = "its user's share is full"
 	case r.Code == api.WhyAhead:
 		specific = "behind " + model.Plural(r.Have, "job")
 	case r.Code == api.WhyGang && r.Never:

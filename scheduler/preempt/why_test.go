@@ -124,6 +124,10 @@ func (c *whyCheck) check() []model.Placement {
 		if !why.Waiting || !explain.Waits(v, j) {
 			c.failure.Fatalf("%s is listed as waiting, but Waits is %t and why is %+v", id, explain.Waits(v, j), why)
 		}
+		c.reached[why.Summary]++
+		if ids := jobIDInText.FindAllString(why.Text, -1); why.Remedy != "" && len(ids) > 1 && !strings.Contains(why.Text, "hearth logs") {
+			c.failure.Fatalf("got the IDs %v, want at most one: %s", ids, why.Text)
+		}
 		for _, r := range why.Reasons {
 			c.reached[string(r.Code)]++
 		}
@@ -171,6 +175,7 @@ func (c *whyCheck) countExecutor(a *model.Job, p model.Placement) {
 		"executor with a GPU":      len(p.Resources) > 0,
 		"executor with a label":    len(a.Spec.Require) > 0,
 		"executor of profile 1":    p.Profile == 1,
+		"smaller elastic executor": a.Profiles[p.Profile].Elastic() && p.Cores < a.Profiles[p.Profile].Cores,
 		"executor on a hold":       fillsHold(a, p),
 		"executor with exclusions": len(c.v().At(c.tick).Excluded(a)) > 0,
 	} {
@@ -314,6 +319,24 @@ func (g *whyGen) submitDriver() {
 	g.submit(submitJob(spec))
 }
 
+// submitElastic submits a Spark application or a Spark driver whose executors have default sizes.
+func (g *whyGen) submitElastic() {
+	size := model.Profile{
+		Cores: 4, MinCores: oneOf(g, "task cores", 1, 1, 2), FixedHeap: g.oneIn(4, "fixed heap"),
+		MemoryMiB: oneOf[int64](g, "memory", 4096, 12288),
+	}
+	spec := driverOf(false)
+	spec.SparkSubmit, spec.ExecutorProfile = true, size
+	if rapid.Bool().Draw(g.rt, "client mode") {
+		g.submitted++
+		spec = sparkSpec()
+		spec.Profile, spec.Spark.Identity = size, fmt.Sprint(g.submitted)
+		spec.Executors, spec.CoresMax = oneOf(g, "executors", 1, 3, model.TargetUnlimited), oneOf(g, "cores_max", 0, 0, 6)
+	}
+	spec.Queue = g.queue()
+	g.submit(submitJob(spec))
+}
+
 func (g *whyGen) changeApp() {
 	var apps []model.JobID
 	g.v().ActiveApps(func(a *model.Job) bool {
@@ -425,13 +448,14 @@ func (g *whyGen) makeRoom() {
 // run simulates one cluster. Each has its own mix of changes, because some states need many of one kind.
 func (g *whyGen) run() {
 	mixes := map[string][]func(){
-		"everything":   {g.submitApp, g.submitDriver, g.endProcess, g.changeApp, g.changeWorker, g.changeSetting},
+		"everything":   {g.submitApp, g.submitDriver, g.endProcess, g.changeApp, g.changeWorker, g.changeSetting, g.submitElastic},
+		"elastic":      {g.submitElastic, g.submitElastic, g.changeApp, g.submitApp, g.endProcess},
 		"drivers":      {g.submitDriver, g.submitDriver, g.endProcess},
 		"applications": {g.submitApp, g.changeApp, g.endProcess, g.submitApp},
 		"failures":     {g.submitApp, g.changeWorker, g.endProcess, g.endProcess},
 		"contention":   {g.submitApp, g.submitDriver, g.submitApp},
 	}
-	changes := mixes[oneOf(g, "mix", "everything", "contention", "drivers", "failures", "applications")]
+	changes := mixes[oneOf(g, "mix", "everything", "elastic", "contention", "drivers", "failures", "applications")]
 	g.bootstrap()
 	for range 25 {
 		g.makeRoom()
@@ -458,7 +482,7 @@ func TestWhy_NeverBlocksWorkThatIsPlaced(t *testing.T) {
 	// with fixed seeds follow until none is missing.
 	missing := []string{
 		"policy fair", "policy fifo", "driver", "executor", "gang", "executor with a GPU", "executor with a label",
-		"executor of profile 1", "executor on a hold", "executor with exclusions",
+		"executor of profile 1", "executor on a hold", "executor with exclusions", "smaller elastic executor", "its user's share is full",
 	}
 	// The generator has a healthy leader and needs no capability or Spark. Without workers nothing is placed.
 	notGenerated := []api.WhyCode{

@@ -72,3 +72,28 @@ func TestWhy_FourthUserGetsThreeSentences(t *testing.T) {
 		t.Errorf("the remedy did not help: %s", why.Text)
 	}
 }
+
+// On 4 cores, Ann's second job takes cores from her first, and her third waits without a driver.
+func TestWhy_SparkJobsOfOneUser(t *testing.T) {
+	t.Parallel()
+	s, elastic := fairCluster(t, 1, 4), model.Profile{Cores: 4, MinCores: 1, MemoryMiB: 4096}
+	wantText := func(id model.JobID, want string) {
+		t.Helper()
+		if got := s.why(id).Text; !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
+	}
+	first := s.runScript("ann", "day1.py", elastic)
+	second := s.submitScript("ann", "day2.py", elastic)
+	s.askForExecutors(second)
+	x := explain.New(s.v().At(s.tick), explain.Options{})
+	x.Job(s.job(first)) // it cannot preempt, and that result must not be reused
+	if got, want := x.Job(s.job(second)).Text, "will probably take from ann's day1.py"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+	s.seconds(60)
+	wantText(second, "the job keeps running")
+	third := s.submitScript("ann", "day3.py", elastic)
+	wantText(third, "ann's share of the cluster (4 cores, 16 GiB) has no room for another Spark job")
+	wantText(third, "ann holds 4 cores (day1.py and day2.py); wait for running jobs to end, or stop day1.py")
+}
