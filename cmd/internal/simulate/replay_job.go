@@ -24,6 +24,9 @@ func (r *replay) submit(j *job, gang bool) {
 	} else {
 		spec.DriverAddr = "simulated:1"
 	}
+	if j.spark {
+		spec = r.asSpark(spec)
+	}
 	var err error
 	if j.kind == model.KindDriver {
 		err = r.submitDriver(j.name, model.JobSpec{

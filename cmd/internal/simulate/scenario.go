@@ -233,7 +233,8 @@ func readSubmitApp(f *fields) func(w *world) error {
 	if n, ok := f.optional("min_executors", 0); ok {
 		spec.MinExecutors = atMost(n, model.MaxGang+1)
 	}
-	return func(w *world) error { return w.submitApp(name, spec) }
+	namesMemory := f.o.values["executor_memory_mib"] != nil
+	return func(w *world) error { return w.submitApp(name, w.withDefaultSize(w.asSpark(spec), namesMemory)) }
 }
 
 // profile reads an executor size. As in Spark, cores and memory default to those of base, but

@@ -39,6 +39,7 @@ type record struct {
 	name        string // unique; locates the record in the file
 	user, queue string
 	kind        model.Kind // KindBatch, KindDriver, or KindTasks for executors that share their work
+	spark       bool       // the executors of KindTasks are Spark's
 	submitMs    int64
 	runMs       int64 // if all processes run
 	processes   int
@@ -207,6 +208,7 @@ func (t *Trace) addJob(name string, job api.JobView) error {
 		r.name, r.kind = "executors of "+name, model.KindTasks
 		coreMs -= d.CoreMs
 	}
+	r.spark = job.Kind == model.KindSpark || job.ClusterDriver != nil
 	r.processes = max(1, peak.PeakExecutors)
 	r.cores, r.memoryMiB = peak.PeakCores/r.processes, max(1, peak.PeakMemoryMiB/int64(r.processes))
 	r.runMs = coreMs / int64(max(1, r.totalCores()))

@@ -32,7 +32,8 @@ kill_executors, finish_app, submit_driver and finish_driver.
 
 Backoffs expire between steps, and with "policy":"fair" preemption completes
 after each. submit_app and submit_driver accept a "user" and a "queue"; work
-without a user shares one.
+without a user shares one. With "policy":"fair", an application is a Spark job,
+and gets Hearth's default sizes unless it has "executor_cores".
 
 An invalid scenario is reported with its step number and exit code 2.
 
