@@ -25,8 +25,8 @@ func TestSparkClusterMode_ThreeJobsOnTwoCores(t *testing.T) {
 		}), http.StatusOK).SubmissionID)
 	}
 	awaitSparkDriver(t, c, ids[0], "is placed", func(v api.DriverView) bool { return v.Attempt > 0 })
-	if why := whyText(t, c, ids[2]); !strings.Contains(why, "no room for Spark executors") {
-		t.Errorf("hearth why says %q, want the lack of room for executors", why)
+	if why := whyText(t, c, ids[2]); !strings.Contains(why, "no room for another Spark job") {
+		t.Errorf("hearth why says %q, want that the user's share is full", why)
 	}
 	for _, id := range ids {
 		wantDriverOutput(t, c, id, sumResult)
