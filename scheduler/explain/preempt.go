@@ -112,7 +112,7 @@ func (x *Explainer) prospectOf(j *model.Job, d *fairshare.Demand) prospect {
 	x.beginSearch()
 	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.GangSize, d.ReservedTick, j.IsDriver(), j.Excluded)
 	if d.Spark { // it may also preempt its own user's Spark jobs, depending on what it has
-		key += fmt.Sprint(" ", model.CoresWithHolds(j), x.search.Trial().Guaranteed[j.ID])
+		key += fmt.Sprint(" ", model.CoresWithHolds(j), x.search.Trial().Guaranteed[j.ID], j.IsNotebook())
 	}
 	p, known := x.prospects[key]
 	if !known {
@@ -144,6 +144,8 @@ func (x *Explainer) obstacle(d *fairshare.Demand, rivals []*model.Job) string {
 	switch {
 	case len(a.Live) == 0:
 		return fmt.Sprintf("%s is already stopping", x.textJob(a))
+	case a.InBarrier && q.Priority == x.settings.Queue(t.Queue).Priority:
+		return fmt.Sprintf("%s is in a barrier stage, and would fail if it lost an executor", x.textJob(a))
 	case a.Tenant() == t && d.Spark && a.IsSparkApp():
 		return fmt.Sprintf("a user's Spark jobs share equally, and %s cannot spare enough", x.textJob(a))
 	case a.Tenant() == t:

@@ -57,7 +57,7 @@ func (x *Explainer) borrowing(a *model.Job) []api.WhyReason {
 	queue := x.settings.Queue(a.Spec.QueueName())
 	for i := range x.reservations {
 		r, n := &x.reservations[i], 0
-		if fairshare.Exempt(a, queue, x.settings.Queue(r.Tenant.Queue).Priority) {
+		if fairshare.Exempt(a, queue, x.settings.Queue(r.Tenant.Queue).Priority) || r.MustShare(a) {
 			continue
 		}
 		x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {

@@ -69,7 +69,7 @@ func (tr *Trial) Restrain(d *Demand, inOtherQueues bool) Restraint {
 
 // MayRecall reports whether the reservation of d may preempt a process as its borrower, unless that is Exempt.
 func (tr *Trial) MayRecall(d *Demand, process *model.Executor) bool {
-	if process.State.Live() && d.mustShare(tr.Job(process.Job)) {
+	if process.State.Live() && d.MustShare(tr.Job(process.Job)) {
 		return false
 	}
 	return d.LendsTo(process) && tr.Restrain(d, tr.Job(process.Job).Tenant().Queue != d.Tenant.Queue) == Unrestrained

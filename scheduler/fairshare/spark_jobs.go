@@ -10,11 +10,11 @@ func (d *Demand) sharesWith(job *model.Job) bool {
 	return d.Spark && job.IsSparkApp() && job.Tenant() == d.Tenant && job.ID != d.Claimant
 }
 
-// mustShare reports whether a reservation gives the claimant no right to the executors of a Spark job, so that it gets
+// MustShare reports whether a reservation gives the claimant no right to the executors of a Spark job, so that it gets
 // only its share of them. Reservations are for work that is too large for ratios, and a Spark job that needs no more
 // than the other's smallest executor is not. A driver must leave its tenant's jobs the executors that let them finish,
 // and no Spark job may end a barrier stage of its own tenant.
-func (d *Demand) mustShare(job *model.Job) bool {
+func (d *Demand) MustShare(job *model.Job) bool {
 	if !d.Spark || !job.IsSparkApp() {
 		return false
 	}
