@@ -36,6 +36,6 @@ func (w *world) withDefaultSize(spec model.JobSpec, namesMemory bool) model.JobS
 	}
 	size, defaults := site.Revise(want, sizing.Defaults{})
 	spec.Profile.Cores, spec.Profile.MemoryMiB = size.Cores, size.HeapMiB
-	spec.Profile = want.MakeElastic(spec.Profile, defaults)
+	spec.Profile = site.MakeElastic(want, spec.Profile, defaults)
 	return spec
 }
