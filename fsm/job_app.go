@@ -114,7 +114,7 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 		t.watchDowntime(app, true)
 	}
 	app.Profiles, app.Targets, app.Excluded = next.Profiles, next.Targets, next.Excluded
-	if p.GetSetInBarrier() {
+	if p.GetSetInBarrier() && app.IsSparkApp() {
 		app.InBarrier = p.GetInBarrier()
 	}
 	if changed && !app.Spec.Kind.HasDriver() { // a driver scales its application all the time

@@ -12,12 +12,13 @@ type Admission struct {
 	levels Levels
 	// started has each tenant's Spark drivers, with a firstCore for each.
 	started map[model.Tenant]model.Amount
-	// kept is what preemption cannot free: all drivers, and a firstCore for each slot that is taken.
-	kept  model.Amount
+	// kept is what preemption cannot free: all drivers, and a firstCore for each slot that is taken. It is by queue.
+	kept  map[string]model.Amount
 	taken map[ownSlot]bool
 
 	placed   map[model.JobID]bool
-	reserved map[model.Tenant][]*model.Job // cache of reservedAhead
+	onWorker map[model.WorkerID]model.Amount // the drivers of the view
+	reserved map[model.Tenant][]*model.Job   // cache of reservedAhead
 }
 
 // ownSlot is one of the two Spark jobs that a tenant may run however low its level is: a notebook and one other job.
@@ -33,6 +34,19 @@ func NeedsAdmission(s *model.Settings, d *model.Job) bool {
 	return s.Policy == model.PolicyFair && s.DriverHeadroom && usesExecutors(d)
 }
 
+// Urgent reports whether a Spark driver should start even if its user's newest jobs have to pause for it. It is a
+// notebook, or a stream that restarts and whose place another job may have taken meanwhile.
+func Urgent(d *model.Job) bool {
+	restarts := len(d.Finished) > 0 || len(d.Replaces) > 0
+	if restarts && isStream(d) {
+		return true
+	}
+	return d.IsNotebook()
+}
+
+// isStream reports whether a driver is supervised without a limit on its retries.
+func isStream(d *model.Job) bool { return d.Spec.Supervise && d.Spec.MaxFailures == 0 }
+
 func usesExecutors(d *model.Job) bool {
 	return d.Spec.SparkSubmit && d.Spec.ExecutorProfile.MemoryMiB > 0
 }
@@ -46,11 +60,12 @@ func firstCore(d *model.Job) model.Amount {
 // NewAdmission counts the placed drivers of v. If levels is nil or lacks a user, Admits calls Divide when it has to.
 func NewAdmission(v View, levels Levels) *Admission {
 	a := &Admission{
-		view: v, levels: levels,
+		view: v, levels: levels, kept: map[string]model.Amount{}, onWorker: map[model.WorkerID]model.Amount{},
 		started: map[model.Tenant]model.Amount{}, taken: map[ownSlot]bool{}, placed: map[model.JobID]bool{},
 	}
 	v.HoldingDrivers(func(d *model.Job) bool {
 		a.Add(d)
+		a.onWorker[d.Worker] = a.onWorker[d.Worker].Plus(1, coresAndMemoryOf(d))
 		return true
 	})
 	return a
@@ -63,14 +78,15 @@ func coresAndMemoryOf(d *model.Job) model.Amount {
 // Add counts a driver of any kind as placed.
 func (a *Admission) Add(d *model.Job) {
 	a.placed[d.ID] = true
-	a.kept = a.kept.Plus(1, coresAndMemoryOf(d))
+	queue := d.Tenant().Queue
+	a.kept[queue] = a.kept[queue].Plus(1, coresAndMemoryOf(d))
 	if !usesExecutors(d) {
 		return
 	}
 	a.started[d.Tenant()] = a.started[d.Tenant()].Plus(1, coresAndMemoryOf(d)).Plus(1, firstCore(d))
 	if !a.taken[slotOf(d)] {
 		a.taken[slotOf(d)] = true
-		a.kept = a.kept.Plus(1, firstCore(d))
+		a.kept[queue] = a.kept[queue].Plus(1, firstCore(d))
 	}
 }
 
@@ -81,16 +97,43 @@ func (a *Admission) Admits(d *model.Job) bool {
 	if len(a.started) == 0 {
 		return true // there is no Spark job to wait for
 	}
-	if !a.taken[slotOf(d)] && a.view.Offered().Covers(a.kept.Plus(2, firstCore(d))) {
-		return true
+	if !a.taken[slotOf(d)] {
+		return a.hasTwoCoresBeside(a.kept, d) || a.LevelHasRoom(d)
 	}
-	level, need := a.Level(d.Tenant()), a.started[d.Tenant()].Plus(2, firstCore(d))
-	ranBefore := d.Attempt > 0 || len(d.Replaces) > 0
-	if ranBefore && d.Spec.LongRunning() {
-		// A stream must not lose its place by restarting, even if the level has fallen by half since it began.
-		return level.Plus(1, level).Covers(need)
+	if Urgent(d) { // it may exceed the level by half
+		return model.Amount{}.Plus(3, a.Level(d.Tenant())).Covers(model.Amount{}.Plus(2, a.needWith(d)))
 	}
-	return level.Covers(need) && level.Covers(need.Plus(1, a.reservedAhead(d)))
+	// The level alone is not enough, because the drivers of users who came earlier may be using it.
+	startedByQueue := make(map[string]model.Amount)
+	for tenant, started := range a.started {
+		startedByQueue[tenant.Queue] = startedByQueue[tenant.Queue].Plus(1, started)
+	}
+	if !a.hasTwoCoresBeside(startedByQueue, d) {
+		return false
+	}
+	return a.LevelHasRoom(d) && a.Level(d.Tenant()).Covers(a.needWith(d).Plus(1, a.reservedAhead(d)))
+}
+
+// LevelHasRoom reports whether the user's started jobs leave two cores of the level for a waiting driver.
+func (a *Admission) LevelHasRoom(d *model.Job) bool { return a.Level(d.Tenant()).Covers(a.needWith(d)) }
+
+// needWith returns what the Spark jobs of a waiting driver's tenant need once that driver has started.
+func (a *Admission) needWith(d *model.Job) model.Amount {
+	return a.started[d.Tenant()].Plus(2, firstCore(d))
+}
+
+// hasTwoCoresBeside reports whether the cluster, and the limit of its queue, leave two cores for a driver beside what
+// the queues use. Queues with a lower priority do not count, because even their drivers yield.
+func (a *Admission) hasTwoCoresBeside(used map[string]model.Amount, d *model.Job) bool {
+	settings := a.view.Settings()
+	queue, twoCores := settings.Queue(d.Tenant().Queue), model.Amount{}.Plus(2, firstCore(d))
+	left := a.view.Offered()
+	for name, amount := range used {
+		if settings.Queue(name).Priority >= queue.Priority {
+			left = left.Plus(-1, amount)
+		}
+	}
+	return left.Covers(twoCores) && queue.Limit().Allows(used[queue.Name], twoCores)
 }
 
 // reservedAhead returns what the user's older Spark drivers that have a reservation need. Later jobs would otherwise
@@ -99,7 +142,7 @@ func (a *Admission) reservedAhead(d *model.Job) (need model.Amount) {
 	if a.reserved == nil {
 		a.reserved = make(map[model.Tenant][]*model.Job)
 		a.view.WaitingDrivers(func(other *model.Job) bool {
-			if other.ReservedTick > 0 && usesExecutors(other) {
+			if other.ReservedTick > 0 && usesExecutors(other) && a.fitsBesideDrivers(other) {
 				a.reserved[other.Tenant()] = append(a.reserved[other.Tenant()], other)
 			}
 			return true
@@ -111,6 +154,16 @@ func (a *Admission) reservedAhead(d *model.Job) (need model.Amount) {
 		}
 	}
 	return need
+}
+
+// fitsBesideDrivers reports whether some worker has room for d without the end of a driver, which may never come.
+func (a *Admission) fitsBesideDrivers(d *model.Job) bool {
+	for w := range a.view.SchedulableWorkers {
+		if model.HasLabels(w, d.Spec.Require) && w.Offer.Amount().Covers(a.onWorker[w.ID].Plus(1, coresAndMemoryOf(d))) {
+			return true
+		}
+	}
+	return false
 }
 
 // Level returns what the cluster-mode Spark jobs of a tenant that has a job may count on.

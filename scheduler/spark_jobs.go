@@ -49,8 +49,9 @@ func CompareSparkJobs(a, b *model.Job) int {
 type sparkJobs struct {
 	apps    []*model.Job
 	drivers model.Amount
-	// startingNotebook is the two cores that a notebook needs before it has an application.
-	startingNotebook model.Amount
+	streams map[model.JobID]bool // by application
+	// urgent is the two cores for the next Urgent driver that has no application yet, if there is one.
+	urgent model.Amount
 }
 
 func sparkJobsByTenant(v View) map[model.Tenant]sparkJobs {
@@ -59,27 +60,28 @@ func sparkJobsByTenant(v View) map[model.Tenant]sparkJobs {
 		withoutApp[d.ID] = d
 	}
 	for d := range v.WaitingDrivers {
-		if d.IsNotebook() {
+		if Urgent(d) {
 			withoutApp[d.ID] = d
 		}
 	}
-	byTenant := make(map[model.Tenant]sparkJobs)
+	byTenant, streams := make(map[model.Tenant]sparkJobs), make(map[model.JobID]bool)
 	for app := range v.ActiveApps {
 		if !app.IsSparkApp() || app.ContextStopped {
 			continue
 		}
 		jobs := byTenant[app.Tenant()]
-		jobs.apps = append(jobs.apps, app)
+		jobs.apps, jobs.streams = append(jobs.apps, app), streams
 		if d, ok := withoutApp[app.Spec.Driver]; ok {
 			jobs.drivers = jobs.drivers.Plus(1, coresAndMemoryOf(d))
+			streams[app.ID] = isStream(d)
 			delete(withoutApp, d.ID)
 		}
 		byTenant[app.Tenant()] = jobs
 	}
 	for _, d := range withoutApp {
-		if d.IsNotebook() {
+		if Urgent(d) && usesExecutors(d) {
 			jobs := byTenant[d.Tenant()]
-			jobs.startingNotebook = jobs.startingNotebook.Plus(2, firstCore(d))
+			jobs.urgent = model.Amount{Cores: 2, MemoryMiB: max(jobs.urgent.MemoryMiB, 2*firstCore(d).MemoryMiB)}
 			byTenant[d.Tenant()] = jobs
 		}
 	}
@@ -106,11 +108,19 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 	return level
 }
 
-// guaranteed returns the jobs whose smallest executors fit together in room. The jobs in the user's two slots are
-// always among them; see ownSlot.
+// guaranteed returns the jobs whose smallest executors fit together in room: a notebook, streams, and then the oldest.
+// The jobs in the user's two slots are always among them; see ownSlot.
 func (jobs sparkJobs) guaranteed(room model.Amount) (ids []model.JobID) {
-	used, taken := jobs.startingNotebook, make(map[ownSlot]bool)
+	var first, others []*model.Job
 	for _, app := range slices.SortedFunc(slices.Values(jobs.apps), CompareSparkJobs) {
+		if app.IsNotebook() || jobs.streams[app.ID] {
+			first = append(first, app)
+		} else {
+			others = append(others, app)
+		}
+	}
+	used, taken := jobs.urgent, make(map[ownSlot]bool)
+	for _, app := range append(first, others...) {
 		size := app.Spec.Profile
 		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
 		if !taken[slotOf(app)] || Ratio(withApp, room).Dominant <= 1 {

@@ -42,7 +42,7 @@ func (x *Explainer) refusal(d *model.Job) api.WhyReason {
 	}
 	started := x.admission.started[t]
 	r := api.WhyReason{Code: api.WhyDriverHeadroom, Text: textNoHeadroom}
-	if len(started) == 0 {
+	if len(started) == 0 || x.admission.LevelHasRoom(d) {
 		x.driverHolders().addTo(&r)
 		return r
 	}

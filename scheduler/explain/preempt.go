@@ -112,7 +112,7 @@ func (x *Explainer) prospectOf(j *model.Job, d *fairshare.Demand) prospect {
 	x.beginSearch()
 	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.GangSize, d.ReservedTick, j.IsDriver(), j.Excluded)
 	if d.Spark { // it may also preempt its own user's Spark jobs, depending on what it has
-		key += fmt.Sprint(" ", model.CoresWithHolds(j), x.search.Trial().Guaranteed[j.ID], j.IsNotebook())
+		key += fmt.Sprint(" ", model.CoresWithHolds(j), x.search.Trial().Guaranteed[j.ID], scheduler.Urgent(j))
 	}
 	p, known := x.prospects[key]
 	if !known {

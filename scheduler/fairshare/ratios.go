@@ -72,9 +72,7 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 	if protection != Unprotected {
 		return false
 	}
-	// A Spark job's first core comes from any job that can spare one, whatever the ratios are.
-	firstCore := gained.isMinClaim && d.fitsSmallestExecutorOf(job) && tr.OwedAStart(d)
-	return firstCore || tr.ratiosAllow(d.Tenant, gained, tenant, kept)
+	return tr.getsFirstCore(d, gained, victim) || tr.ratiosAllow(d.Tenant, gained, tenant, kept)
 }
 
 // Protection says why ratios cannot preempt an executor. Its text describes the executor's job.

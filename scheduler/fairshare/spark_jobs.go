@@ -22,11 +22,6 @@ func (d *Demand) MustShare(job *model.Job) bool {
 	if sparesOwnJobs && job.Tenant() == d.Tenant {
 		return true
 	}
-	return d.fitsSmallestExecutorOf(job)
-}
-
-// fitsSmallestExecutorOf reports whether a job is elastic, and its smallest executor is as large as the smallest claim.
-func (d *Demand) fitsSmallestExecutorOf(job *model.Job) bool {
 	size := job.Spec.Profile
 	return size.Elastic() && size.Amount(size.MinCores).Covers(d.MinClaim())
 }
@@ -45,6 +40,9 @@ func (tr *Trial) barrierYields(owner, claimant model.Tenant) bool {
 	}
 	var held model.Amount
 	for _, id := range tr.inBarrier[owner] {
+		for profile, n := range tr.Job(id).Live {
+			held = held.Plus(n, model.Amount{Resources: tr.Job(id).Profiles[profile].Resources})
+		}
 		held.Cores += tr.Job(id).LiveCores
 		held.MemoryMiB += tr.Job(id).MemoryGrantedMiB
 	}
@@ -61,6 +59,16 @@ func (tr *Trial) OwedAStart(d *Demand) bool {
 	return tr.Guaranteed[job.ID] && model.CoresWithHolds(job) == 0
 }
 
+// getsFirstCore reports whether the claim starts a Spark job with its fewest cores, and one Spark executor frees enough
+// for that. Ratios do not apply to such a claim. A size that the user has named counts only if it is one core.
+func (tr *Trial) getsFirstCore(d *Demand, gained gain, victim *model.Executor) bool {
+	small := d.Size.Elastic() || gained.amount.Cores == 1
+	if !small || !gained.isMinClaim || len(d.Size.Resources) > 0 {
+		return false
+	}
+	return tr.OwedAStart(d) && tr.Job(victim.Job).IsSparkApp() && victim.Amount().Covers(gained.withoutIdle)
+}
+
 // ownJobYields is rule 7 between two Spark jobs of one tenant: the victim's job must keep at least the cores that the
 // claimant reaches. That does not hold for a driver, or for the first executor of a guaranteed job.
 func (ef *Effect) ownJobYields(d *Demand, gained gain, victim *model.Executor) bool {
@@ -71,7 +79,7 @@ func (ef *Effect) ownJobYields(d *Demand, gained gain, victim *model.Executor) b
 	case victim.Shielded:
 		return false
 	case gained.forDriver:
-		return kept > 0 || claimant.IsNotebook()
+		return kept > 0 || scheduler.Urgent(claimant)
 	case gained.isMinClaim && tr.OwedAStart(d):
 		return true
 	case kept < had+gained.amount.Cores:

@@ -1,6 +1,9 @@
 package preempt
 
-import "github.com/hearthd/hearth/model"
+import (
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
+)
 
 // maxCompared is how many suitable workers the search compares for one hold. Comparing all of them would
 // make a wave quadratic.
@@ -12,6 +15,9 @@ const maxComparedInGang = 256
 // driverCost exceeds the cost of any executors. A driver is the last choice, because its applications
 // fail with it.
 const driverCost = 1 << 40
+
+// barrierCost is that of an executor in a barrier stage, whose job may fail with it.
+const barrierCost = 1 << 30
 
 // cheapestHold returns a draft with one hold and its victims, on the worker where the victims lose least.
 // Suppose that Ben needs 2 cores. He could stop an executor with 4 on w1, or two with 1 each on w2. The
@@ -59,6 +65,8 @@ func (s *Search) cost(req *request, d draft) (sum int64) {
 			// It exits anyway.
 		case model.IsDriver(victim.Job):
 			sum += driverCost
+		case s.trial.Job(victim.Job).InBarrier:
+			sum += barrierCost
 		case req.ReservedTick > 0:
 			seconds := 1 + (s.v.Tick()-victim.PlacedTick)/1000
 			sum += int64(victim.Cores) * seconds
@@ -113,7 +121,7 @@ func (s *Search) progressKey(req *request) progressKey {
 		spark:        req.Spark,
 	}
 	job := s.trial.Job(req.Claimant)
-	likeOtherDrivers := job.IsDriver() && !job.IsNotebook()
+	likeOtherDrivers := job.IsDriver() && !scheduler.Urgent(job)
 	if !likeOtherDrivers && s.mayTakeFromOwnJobs(req) {
 		key.job = req.Claimant
 	}

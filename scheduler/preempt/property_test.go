@@ -179,7 +179,7 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 			s.t.Fatalf("%+v takes the last executor of %s, which is guaranteed one", c, a.ID)
 		}
 		owed := waiter.Spec.SparkSubmit || waiter.IsSparkApp() && model.CoresWithHolds(waiter) == 0 && scheduler.Divide(v).Guaranteed[waiter.ID]
-		if owed && len(c.Holds) == 1 && c.Holds[0].Cores <= a.Spec.Profile.MinCores {
+		if owed && a.IsSparkApp() && len(c.Holds) == 1 && c.Holds[0].Cores == max(waiter.Spec.Profile.MinCores, 1) {
 			continue // a Spark job's first core
 		}
 		if !ownSpark {

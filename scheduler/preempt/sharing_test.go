@@ -280,18 +280,115 @@ func TestSharing_StreamRestartsAfterItsLevelHasFallen(t *testing.T) {
 	t.Parallel()
 	tm := smallTeam(t)
 	for range 5 {
-		tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, supervised: true})
+		tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
 	}
 	tm.run(60)
 	tm.start(longJob("bob"))
 	tm.start(longJob("cy"))
 	const shared = "ann:1 ann:1 ann:1 ann:1 ann:1 bob:6 cy:6"
 	tm.settles(shared)
-	stream := tm.jobs[0]
-	attempt, _ := tm.v().Attempt(tm.job(stream.driver))
-	tm.report(string(attempt.Worker), ended(stream.driver, int(attempt.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
-	stream.app = ""
+	tm.crash(tm.jobs[0])
 	tm.settles(shared)
+}
+
+func TestSharing_StreamRestartsBesideItsOwnersBackfill(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	stream := tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
+	for range 13 {
+		tm.start(longJob("ann"))
+	}
+	tm.run(120)
+	tm.crash(stream)
+	tm.settles(strings.Repeat("ann:1 ", 11) + "ann:0 ann:0 ann:waits")
+}
+
+func TestSharing_RetriesStartNoFurtherDrivers(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for range 24 {
+		tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.hearth.driver.retries=2"})
+	}
+	tm.run(90)
+	for _, job := range tm.jobs[:12] {
+		tm.crash(job)
+	}
+	tm.run(120)
+	if ann := tm.totals()["ann"]; ann.drivers != 12 || ann.executorCores != 12 {
+		t.Errorf("ann has %+v, want 12 drivers with a core each", ann)
+	}
+}
+
+func TestSharing_SuccessiveBackfillsLeaveCoresForTasks(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for user, jobs := range []int{12, 6, 4, 1} {
+		for range jobs {
+			tm.start(longJob(fmt.Sprint("user", user)))
+		}
+		tm.run(120)
+	}
+	for name, user := range tm.totals() {
+		if user.executorCores < 2 {
+			t.Errorf("%s has %+v, want at least 2 cores for tasks", name, user)
+		}
+	}
+}
+
+func TestSharing_NotebookStartsBesideNamedSizes(t *testing.T) {
+	t.Parallel()
+	for bobs, notebooks := range map[string]string{"": "spark.driver.memory=4g", "spark.executor.cores=2": ""} {
+		tm := smallTeam(t)
+		tm.start(sparkJob{user: "bob", tasks: endless, taskSeconds: endless, conf: bobs})
+		tm.run(30)
+		for range 10 {
+			tm.start(longJob("ann"))
+		}
+		tm.run(120)
+		book := tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1, conf: notebooks})
+		tm.run(90)
+		if book.tasks > 0 {
+			t.Errorf("with %s%s, the notebook has not run its cell: %s", bobs, notebooks, tm.state())
+		}
+	}
+}
+
+func TestSharing_DriverThatCannotStartBlocksNoLaterJob(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for _, user := range []string{"ann", "bob", "cy"} {
+		tm.start(longJob(user))
+	}
+	tm.run(60)
+	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: 5, conf: "spark.driver.cores=8"})
+	tm.run(60)
+	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: 5})
+	tm.settles("ann:7 bob:7 cy:7 ann:waits")
+}
+
+func TestSharing_DriversDoNotFillAQueuesLimit(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	tm.must(setting("queue.default.max_cores", "4"))
+	for _, user := range []string{"ann", "bob", "cy"} {
+		tm.start(longJob(user))
+	}
+	tm.settles("ann:1 bob:1 cy:waits")
+}
+
+func TestSharing_BarrierStageIsTheLastChoice(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	anns := tm.startClient("ann", "")
+	tm.run(30)
+	tm.startClient("bob", "")
+	tm.run(90)
+	tm.setInBarrier(anns, true)
+	tm.start(sparkJob{user: "cy", tasks: 1, taskSeconds: 5})
+	tm.run(8)
+	if got, want := tm.cores(anns), 12; got != want || tm.cores(tm.jobs[1]) == 12 {
+		t.Errorf("cy's driver should have taken a core from bob: %s", tm.state())
+	}
 }
 
 func TestSharing_LaterJobsDoNotStarveALargeDriver(t *testing.T) {

@@ -37,7 +37,6 @@ type sparkJob struct {
 	mode        deployMode
 	tasks       int // unfinished. A notebook stays when it has none
 	taskSeconds int64
-	supervised  bool
 	conf        string // NAME=VALUE
 
 	size        model.Profile
@@ -71,7 +70,7 @@ func (tm *team) start(job sparkJob) *sparkJob {
 	if err != nil {
 		tm.t.Fatal(err)
 	}
-	spec.User, spec.Supervise = job.user, job.supervised
+	spec.User = job.user
 	if _, err := submit.SizeExecutors(&spec, endpoint.SizingSite(tm.v(), model.Tenant{Queue: "default", User: job.user})); err != nil {
 		tm.t.Fatal(err)
 	}
@@ -160,6 +159,14 @@ func (tm *team) stop(job *sparkJob) {
 	} else {
 		tm.must(fromUser(job.user, killJob(job.app))) // with its driver
 	}
+}
+
+// crash fails a job's driver. As on a leader, a pass follows before the driver's backoff has ended.
+func (tm *team) crash(job *sparkJob) {
+	attempt, _ := tm.v().Attempt(tm.job(job.driver))
+	tm.report(string(attempt.Worker), ended(job.driver, int(attempt.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
+	job.app = ""
+	tm.pass()
 }
 
 // cores returns the cores of a job's executors.
