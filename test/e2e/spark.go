@@ -188,13 +188,13 @@ func (s SparkInstall) StartDriver(t testing.TB, url string, conf SparkConf, args
 // StartIdleDriver is StartDriver without a SparkContext.
 func (s SparkInstall) StartIdleDriver(t testing.TB, conf SparkConf, args ...string) *SparkDriver {
 	t.Helper()
-	return s.startSnippets(t, func(script ...string) *LoggedProcess {
+	return s.StartSnippets(t, func(script ...string) *LoggedProcess {
 		return s.Start(t, conf, "spark-submit", append(args, script...)...)
 	})
 }
 
-// startSnippets calls start with driver.py and its argument, and waits until that script connects.
-func (s SparkInstall) startSnippets(t testing.TB, start func(script ...string) *LoggedProcess) *SparkDriver {
+// StartSnippets calls start with driver.py and its argument, and waits until that script connects.
+func (s SparkInstall) StartSnippets(t testing.TB, start func(script ...string) *LoggedProcess) *SparkDriver {
 	t.Helper()
 	// t.TempDir can exceed the length limit of socket paths.
 	dir, err := os.MkdirTemp(s.Shared, "hearth-spark-")

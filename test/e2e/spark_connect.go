@@ -27,7 +27,7 @@ func (s SparkInstall) StartConnectClient(t testing.TB, url string) *SparkDriver 
 // StartConnectClientIn is StartConnectClient for another Python.
 func (s SparkInstall) StartConnectClientIn(t testing.TB, python, url string) *SparkDriver {
 	t.Helper()
-	d := s.startSnippets(t, func(script ...string) *LoggedProcess {
+	d := s.StartSnippets(t, func(script ...string) *LoggedProcess {
 		return StartLogged(t, "Connect client", s.Env, slices.Concat(s.Wrapper, []string{python}, script)...)
 	})
 	d.Eval(t, fmt.Sprintf("url = %q; spark = SparkSession.builder.remote(url).getOrCreate()", url))

@@ -36,6 +36,7 @@ var sparkTopics = []sparkTopic{
 	{"Defaults", "jobs with no settings, a heap that borrows", false},
 	{"Allocation", "dynamic allocation, shuffle service, drains", false},
 	{"Preemption", "preemption, with and without the shuffle service", false},
+	{"Sharing", "a busy cluster, smaller executors", false},
 	{"ClusterMode", "cluster mode over RPC and REST", false},
 	{"Failures", "executor, worker and driver failures", false},
 	{"UI", "web UI, reverse proxy, monitoring", false},

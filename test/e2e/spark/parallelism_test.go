@@ -33,7 +33,7 @@ func connectEnv(c *e2e.Cluster) []string {
 	return []string{fmt.Sprintf("SPARK_REMOTE=sc://%s/;user_id=%s", c.Masters[0].SparkConnect, ann)}
 }
 
-// wantPartitions runs partitions.py on a worker of nine cores, which holds two executors and perhaps a driver.
+// wantPartitions runs partitions.py on a worker that has eight cores for executors.
 func wantPartitions(t *testing.T, env, command []string, more ...string) {
 	t.Helper()
 	job := e2e.StartLogged(t, "partitions.py", env, append(command, e2e.SparkTestdata(t, "partitions.py"), t.TempDir(), "8")...)
@@ -53,7 +53,7 @@ func TestSparkDefaults_WorkIsSplitForTheCoresThatTheJobMayGet(t *testing.T) {
 	rdds := []string{"RDD: 8", "a step in Python: 8 files", "reduceByKey: 500"}
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		t.Run("spark-submit", func(t *testing.T) {
-			env, command := sparkSubmitWithFile(t, clusterOf(t, s, 9), s)
+			env, command := sparkSubmitWithFile(t, clusterOf(t, s, 8), s)
 			wantPartitions(t, env, command, rdds...)
 		})
 		t.Run("hearth spark submit", func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestSparkTools_XGBoost(t *testing.T) {
 
 func TestSparkAllocation_BarrierStageFeedsAShuffle(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		env, command := sparkSubmitWithFile(t, clusterOf(t, s, 4), s)
+		env, command := sparkSubmitWithFile(t, clusterOf(t, s, 3), s) // executors of two cores and of one
 		job := e2e.StartLogged(t, "barrier_shuffle.py", env, append(command, e2e.SparkTestdata(t, "barrier_shuffle.py"))...)
 		wantMatches(t, job.Succeed(t), "groups: 2")
 	})

@@ -23,9 +23,9 @@ func TestSparkResources_DefaultSizeYieldsToTheUser(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		d := s.StartIdleDriver(t, nil)
 		for want, conf := range map[string]e2e.SparkConf{
-			"up to 4 cores and a heap of 11200m": {},
-			"2 cores and a heap of 5568m":        {"spark.executor.cores": "2"},
-			"1 core and a heap of 1g":            {"spark.executor.memory": "1g"},
+			"4 cores and a heap of 11200m": {},
+			"2 cores and a heap of 5568m":  {"spark.executor.cores": "2"},
+			"1 core and a heap of 1g":      {"spark.executor.memory": "1g"},
 		} {
 			conf["spark.cores.max"], conf["spark.executorEnv.HEARTH_MIN_EXECUTORS"] = "1000", "100" // too many to start, which saves JVMs
 			d.StartContext(t, e2e.SparkURL(c.Masters...), conf)
