@@ -82,10 +82,10 @@ class HearthBarrierReporter extends SparkListener {
     if (inBarrier == reported && !reportFailed()) {
       return;
     }
-    reported = inBarrier;
     String id = inBarrier ? "hearth-barrier-started" : "hearth-barrier-ended";
     try {
       response = (Future) kill.invoke(backend, new Object[] {new $colon$colon(id, Nil$.MODULE$)});
+      reported = inBarrier;
     } catch (Throwable e) { // it would end the timer
       System.err.println("WARNING: Hearth: cannot report a barrier stage to the master: " + e);
     }
