@@ -561,8 +561,8 @@ func fullHeapMiB(v *fsm.View, e *model.Executor) int64 {
 	return 0
 }
 
-// heapLimitMiB returns wire.LaunchRequest.HeapLimitMiB. A heap borrows only where the worker can kill it in a
-// shortage, which takes memory cgroups. PolicyFIFO keeps Standalone's fixed heaps.
+// heapLimitMiB returns wire.LaunchRequest.HeapLimitMiB. A heap exceeds its configured size only where the worker can
+// kill it in a shortage, which takes memory cgroups. PolicyFIFO keeps Standalone's fixed heaps.
 func heapLimitMiB(v *fsm.View, spec *wire.LaunchSpec, e *model.Executor) int64 {
 	if spec.Spark == nil || spec.Spark.MemoryLimitMiB > 0 || v.Settings().Policy != model.PolicyFair {
 		return 0
