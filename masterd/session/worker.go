@@ -572,7 +572,7 @@ func heapLimitMiB(v *fsm.View, spec *wire.LaunchSpec, e *model.Executor) int64 {
 		return 0
 	}
 	hostMiB := cmp.Or(w.Offer.MemoryTotalMiB, w.Offer.MemoryMiB)
-	return max(hostMiB-v.OverheadMiB(e), 0)
+	return max(hostMiB-v.OverheadMiB(e), 1) // 0 would hide that the host is too small for the heap
 }
 
 // leave commits LEFT and acknowledges it.

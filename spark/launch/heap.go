@@ -36,7 +36,8 @@ var tunesHeap = regexp.MustCompile(`-Xm[snx]|(^|\s)@|-XX:\+?(` +
 func (j jvmSpec) heapOptions(chosen []string) []string {
 	j.env[heapBytesVar] = strconv.FormatInt(j.heapMiB<<20, 10) // also for a fixed heap, whose driver may borrow
 	ceilingMiB := j.heapCeilingMiB()
-	if ceilingMiB <= j.heapMiB || slices.ContainsFunc(chosen, tunesHeap.MatchString) {
+	exceedsHost := j.heapLimitMiB > 0 && j.heapMiB >= j.heapLimitMiB // the JVM could not commit such an -Xms
+	if ceilingMiB <= j.heapMiB || exceedsHost || slices.ContainsFunc(chosen, tunesHeap.MatchString) {
 		options := []string{fmt.Sprintf("-Xmx%dM", j.configuredHeapMiB())}
 		if j.heapMiB < j.configuredHeapMiB() {
 			options = append(options, poolOption)

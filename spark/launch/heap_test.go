@@ -85,6 +85,7 @@ func TestProcess_SmallerExecutorMayGrowLikeAFullOne(t *testing.T) {
 	}{
 		"borrows":         {"-Da", 1 << 20, []string{"-Xmx16384M", "-Xms1024M", poolOption}},
 		"without cgroups": {"-Da", 0, []string{"-Xmx4096M", "-Xms1024M", poolOption}},
+		"a small host":    {"-Da", 512, []string{"-Xmx4096M", poolOption}},
 		"a tuned heap":    {"-Xms3g", 1 << 20, []string{"-Xmx4096M", poolOption, "-Xms3g"}},
 	} {
 		o := executorAndDriver(c.option, "")[0]
