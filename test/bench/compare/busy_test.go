@@ -20,6 +20,9 @@ import (
 const (
 	busyWorkers, busyCores, busyGiB = 3, 8, 16
 
+	// nearlyFull is the number of working cores from which no further executor of four cores fits beside a driver.
+	nearlyFull = 20
+
 	// The numbers of tasks, which take five seconds each.
 	longJobTasks, equalJobTasks, stageTasks = 4000, 72, 300
 
@@ -131,7 +134,7 @@ func sleptSeconds(t *testing.T, jobs ...sleepingJob) (total int) {
 }
 
 // awaitSteadyCores waits until all jobs run tasks, and the number of cores that do so has stayed the same for
-// three intervals of ten seconds. It returns that number.
+// 30 seconds, or for a minute if executors may still be starting on other cores. It returns that number.
 func awaitSteadyCores(t *testing.T, jobs ...sleepingJob) float64 {
 	const interval = 10
 	var counts []int
@@ -143,7 +146,11 @@ func awaitSteadyCores(t *testing.T, jobs ...sleepingJob) float64 {
 		<-time.After(interval * time.Second)
 		// Rounding up makes up for the moments between two tasks.
 		counts = append(counts, (sleptSeconds(t, jobs...)-before+interval-1)/interval)
-		if n := len(counts); n < 3 || slices.Max(counts[n-3:]) > slices.Min(counts[n-3:])+1 {
+		first := len(counts) - 3
+		if counts[len(counts)-1] < nearlyFull {
+			first -= 3
+		}
+		if first < 0 || slices.Max(counts[first:]) > slices.Min(counts[first:])+1 {
 			return fmt.Sprint(counts)
 		}
 		return ""
@@ -186,7 +193,7 @@ func measureSmallJobs(t *testing.T, c busyCluster) map[string]float64 {
 	stopBobs()
 	stopCys()
 	e2e.Eventually(t, e2e.SparkWithin, "Ann's job leaves no room for an executor of four cores", func() string {
-		if cores := awaitSteadyCores(t, anns); cores < 19 {
+		if cores := awaitSteadyCores(t, anns); cores < nearlyFull {
 			return fmt.Sprint(cores, " cores run tasks")
 		}
 		return ""
@@ -283,6 +290,7 @@ func (h busyHearth) measureShuffle(t *testing.T, disturbed bool) float64 {
 		if disturbed && time.Since(began) > time.Duration(len(ids))*time.Minute {
 			ids = append(ids, h.submit(t, "bob", newSleepingJob(t, "map", 1)))
 		}
+		<-time.After(time.Second) // polling must not compete with the JVMs
 		return "it still runs"
 	})
 	h.awaitFinished(t, ids...)
