@@ -190,6 +190,7 @@ func measureSmallJobs(t *testing.T, c busyCluster) map[string]float64 {
 	stopBobs, stopCys := c.startLong(t, "bob", bobs), c.startLong(t, "cy", cys)
 	result := map[string]float64{workingCores: awaitSteadyCores(t, anns, bobs, cys)}
 	result[besideOthers] = secondsToExecutor("dee")
+	t.Log(result)
 	stopBobs()
 	stopCys()
 	e2e.Eventually(t, e2e.SparkWithin, "Ann's job leaves no room for an executor of four cores", func() string {
@@ -224,13 +225,18 @@ func startBusyHearth(t *testing.T, s e2e.SparkInstall, binary string) busyHearth
 	return h
 }
 
-// logTimeline lists every process that has run, to explain a missed target.
+// logTimeline lists every executor that has run, to explain a missed target.
 func (h busyHearth) logTimeline(t *testing.T) {
 	var list struct{ Jobs []struct{ ID model.JobID } }
 	h.Run(t, "job", "list", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list)
 	for _, job := range list.Jobs {
 		v := h.Describe(t, job.ID)
 		t.Logf("%s of %s, submitted at %s", v.ID, v.User, v.SubmittedAt)
+		if v.ClusterDriver != nil {
+			for _, app := range v.ClusterDriver.Apps {
+				v.Executors = append(v.Executors, h.Describe(t, app).Executors...)
+			}
+		}
 		for _, e := range v.Executors {
 			t.Logf("  %d cores and %d MiB on %s, %s to %s %s", e.Cores, e.MemoryMiB, e.WorkerName, e.PlacedAt, cmp.Or(e.EndedAt, "now"), e.Cause)
 		}
@@ -330,7 +336,7 @@ func startBusyYARN(t *testing.T, s e2e.SparkInstall) busyYARN {
 func (y busyYARN) start(t *testing.T, user string, executors int, job sleepingJob) *e2e.LoggedProcess {
 	conf := y.conf(user, executors)
 	conf["spark.master"], conf["spark.executor.cores"], conf["spark.executor.memory"] = y.url, "4", "5584m"
-	conf["spark.cores.max"] = ""
+	conf["spark.cores.max"], conf["spark.yarn.maxAppAttempts"] = "", "1"
 	conf["spark.scheduler.minRegisteredResourcesRatio"] = "0" // as on Hearth
 	return y.install.Start(t, conf, "spark-submit", job.args...)
 }
