@@ -159,7 +159,8 @@ func (a *Admission) reservedAhead(d *model.Job) (need model.Amount) {
 // fitsBesideDrivers reports whether some worker has room for d without the end of a driver, which may never come.
 func (a *Admission) fitsBesideDrivers(d *model.Job) bool {
 	for w := range a.view.SchedulableWorkers {
-		if model.HasLabels(w, d.Spec.Require) && w.Offer.Amount().Covers(a.onWorker[w.ID].Plus(1, coresAndMemoryOf(d))) {
+		room := w.Offer.Amount().Plus(-1, a.onWorker[w.ID])
+		if model.HasLabels(w, d.Spec.Require) && room.Covers(coresAndMemoryOf(d)) {
 			return true
 		}
 	}

@@ -47,7 +47,8 @@ type borrower struct {
 	allocatedMiB int64
 	mib          int64           // beyond the allocation
 	running      *model.Executor // nil if it has exited
-	// configuredMiB is the setting's present value, which a smaller executor's peak can be below. Advice never lowers it.
+	// configuredMiB is the setting's present value, which a smaller executor's peak can be below.
+	// Advice never lowers it.
 	configuredMiB int64
 }
 

@@ -49,7 +49,7 @@ func (tr *Trial) barrierYields(owner, claimant model.Tenant) bool {
 	return owner != claimant && tr.ratio(owner, held).Dominant > 1
 }
 
-// OwedAStart reports whether the claimant is a Spark job that has no process, and for which its tenant's level has room:
+// OwedAStart reports whether the claimant is a Spark job without a process, for which its tenant's level has room:
 // a guaranteed application, or a driver that the caller has checked with scheduler.Admission.
 func (tr *Trial) OwedAStart(d *Demand) bool {
 	job := tr.Job(d.Claimant)
