@@ -123,14 +123,18 @@ func (a *Admission) needWith(d *model.Job) model.Amount {
 }
 
 // hasTwoCoresBeside reports whether the cluster, and the limit of its queue, leave two cores for a driver beside what
-// the queues use. Queues with a lower priority do not count, because even their drivers yield.
+// the queues use. Another queue that is not preemptible keeps all that it has. Otherwise a lower priority does not
+// count, because even its drivers yield.
 func (a *Admission) hasTwoCoresBeside(used map[string]model.Amount, d *model.Job) bool {
 	settings := a.view.Settings()
 	queue, twoCores := settings.Queue(d.Tenant().Queue), model.Amount{}.Plus(2, firstCore(d))
 	left := a.view.Offered()
-	for name, amount := range used {
-		if settings.Queue(name).Priority >= queue.Priority {
-			left = left.Plus(-1, amount)
+	for _, name := range settings.QueueNames() {
+		switch other := settings.Queue(name); {
+		case other.Protected && name != queue.Name:
+			left = left.Plus(-1, a.view.Allocated(model.QueueScope(name)))
+		case other.Priority >= queue.Priority:
+			left = left.Plus(-1, used[name])
 		}
 	}
 	return left.Covers(twoCores) && queue.Limit().Allows(used[queue.Name], twoCores)

@@ -47,7 +47,7 @@ func CompareSparkJobs(a, b *model.Job) int {
 
 // sparkJobs is the Spark applications of one tenant, and what their cluster-mode drivers hold.
 type sparkJobs struct {
-	apps    []*model.Job
+	apps    []*model.Job // oldest first
 	drivers model.Amount
 	streams map[model.JobID]bool // by application
 	// urgent is the two cores for the next Urgent driver that has no application yet, if there is one.
@@ -108,19 +108,24 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 	return level
 }
 
-// guaranteed returns the jobs whose smallest executors fit together in room: a notebook, streams, and then the oldest.
-// The jobs in the user's two slots are always among them; see ownSlot.
+// guaranteed returns the jobs whose smallest executors fit together in room. The user's two slots (see ownSlot) always
+// go to a notebook and to the oldest job that is no stream, because only the end of a job frees its driver's core.
+// Streams are next, and then the other jobs by age.
 func (jobs sparkJobs) guaranteed(room model.Amount) (ids []model.JobID) {
-	var first, others []*model.Job
-	for _, app := range slices.SortedFunc(slices.Values(jobs.apps), CompareSparkJobs) {
-		if app.IsNotebook() || jobs.streams[app.ID] {
-			first = append(first, app)
-		} else {
-			others = append(others, app)
+	var notebooks, streams, finite []*model.Job
+	for _, app := range jobs.apps {
+		switch {
+		case app.IsNotebook():
+			notebooks = append(notebooks, app)
+		case jobs.streams[app.ID]:
+			streams = append(streams, app)
+		default:
+			finite = append(finite, app)
 		}
 	}
+	oldest := min(len(finite), 1)
 	used, taken := jobs.urgent, make(map[ownSlot]bool)
-	for _, app := range append(first, others...) {
+	for _, app := range slices.Concat(notebooks, finite[:oldest], streams, finite[oldest:]) {
 		size := app.Spec.Profile
 		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
 		if !taken[slotOf(app)] || Ratio(withApp, room).Dominant <= 1 {

@@ -495,3 +495,31 @@ func TestSharing_ExecutorsStayLarge(t *testing.T) {
 		t.Errorf("the mean executor has %.1f cores, want at least 2", float64(cores)/float64(executors))
 	}
 }
+
+func TestSharing_StreamsDoNotPauseEveryJobThatCanEnd(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, 8)
+	for range 2 {
+		tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
+	}
+	for range 4 {
+		tm.start(sparkJob{user: "ann", tasks: 30, taskSeconds: 5})
+	}
+	tm.run(40)
+	tm.crash(tm.jobs[0])
+	tm.crash(tm.jobs[1])
+	tm.run(600)
+	tm.settles("ann:3 ann:3")
+}
+
+func TestSharing_DriversDoNotCountOnAQueueThatIsNotPreemptible(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	tm.must(setting("queue.safe.preemptible", "false", "queue.safe.priority", "-1"))
+	tm.must(fromUser("bob", submitJob(inQueue(serviceSpec(18), "safe"))))
+	tm.run(5)
+	for range 6 {
+		tm.start(longJob("ann"))
+	}
+	tm.settles("ann:1 ann:1 ann:1 ann:waits ann:waits ann:waits")
+}
