@@ -329,6 +329,8 @@ func startBusyYARN(t *testing.T, s e2e.SparkInstall) busyYARN {
 		fair + "allocation.file": allocations, fair + "preemption": "true",
 		// The default is 0.8, which executors of four cores may never reach.
 		fair + "preemption.cluster-utilization-threshold": "0",
+		// Hearth spares drivers too. A job fails if its ApplicationMaster is preempted.
+		fair + "am.preemption": "false",
 	})}
 }
 
@@ -336,7 +338,7 @@ func startBusyYARN(t *testing.T, s e2e.SparkInstall) busyYARN {
 func (y busyYARN) start(t *testing.T, user string, executors int, job sleepingJob) *e2e.LoggedProcess {
 	conf := y.conf(user, executors)
 	conf["spark.master"], conf["spark.executor.cores"], conf["spark.executor.memory"] = y.url, "4", "5584m"
-	conf["spark.cores.max"], conf["spark.yarn.maxAppAttempts"] = "", "1"
+	conf["spark.cores.max"] = ""
 	conf["spark.scheduler.minRegisteredResourcesRatio"] = "0" // as on Hearth
 	return y.install.Start(t, conf, "spark-submit", job.args...)
 }
