@@ -35,6 +35,7 @@ const (
 	besideOthers = "first executor beside three other users"
 	besideOwner  = "first executor beside its owner's job"
 	workingCores = "cores that run three users' tasks"
+	starvedJobs  = "of those users, without an executor"
 	sixJobs      = "six equal jobs"
 	shuffleJob   = "job with a shuffle"
 )
@@ -54,6 +55,8 @@ func TestBusy_Benchmark(t *testing.T) {
 		samples.compare(r, besideOthers, "hearth", "yarn", 0.5)
 		samples.compare(r, besideOwner, "hearth", "yarn", 0.5)
 		r.Figure(workingCores+", yarn", "cores", samples[workingCores+", yarn"])
+		r.Figure(starvedJobs+", yarn", "users", samples[starvedJobs+", yarn"])
+		r.Figure(starvedJobs+", hearth", "users", samples[starvedJobs+", hearth"])
 		if cores := samples[workingCores+", hearth"]; len(cores) > 0 {
 			r.AtLeast(workingCores+", hearth", bench.MedianInterval(cores), 21)
 		}
@@ -133,15 +136,26 @@ func sleptSeconds(t *testing.T, jobs ...sleepingJob) (total int) {
 	return total
 }
 
-// awaitSteadyCores waits until all jobs run tasks, and the number of cores that do so has stayed the same for
-// 30 seconds, or for a minute if executors may still be starting on other cores. It returns that number.
+// awaitFirstTasks returns the number of jobs that have still run no task, starvedAfter after the first of them did.
+func awaitFirstTasks(t *testing.T, jobs ...sleepingJob) (starved int) {
+	e2e.Eventually(t, e2e.SparkWithin, "a job runs tasks", func() string {
+		if sleptSeconds(t, jobs...) == 0 {
+			return "none has run a task"
+		}
+		return ""
+	})
+	for began := time.Now(); len(jobs) > 0 && time.Since(began) < starvedAfter; <-time.After(time.Second) {
+		jobs = slices.DeleteFunc(jobs, func(job sleepingJob) bool { return sleptSeconds(t, job) > 0 })
+	}
+	return len(jobs)
+}
+
+// awaitSteadyCores waits until the number of cores that run the jobs' tasks has stayed the same for 30 seconds, or for
+// a minute if executors may still be starting on other cores. It returns that number.
 func awaitSteadyCores(t *testing.T, jobs ...sleepingJob) float64 {
 	const interval = 10
 	var counts []int
 	e2e.Eventually(t, e2e.SparkWithin, "the jobs run on a steady number of cores", func() string {
-		if slices.ContainsFunc(jobs, func(job sleepingJob) bool { return sleptSeconds(t, job) == 0 }) {
-			return "a job has run no task"
-		}
 		before := sleptSeconds(t, jobs...)
 		<-time.After(interval * time.Second)
 		// Rounding up makes up for the moments between two tasks.
@@ -188,7 +202,8 @@ func measureSmallJobs(t *testing.T, c busyCluster) map[string]float64 {
 	anns, bobs, cys := long(), long(), long()
 	c.startLong(t, "ann", anns)
 	stopBobs, stopCys := c.startLong(t, "bob", bobs), c.startLong(t, "cy", cys)
-	result := map[string]float64{workingCores: awaitSteadyCores(t, anns, bobs, cys)}
+	result := map[string]float64{starvedJobs: float64(awaitFirstTasks(t, anns, bobs, cys))}
+	result[workingCores] = awaitSteadyCores(t, anns, bobs, cys)
 	result[besideOthers] = secondsToExecutor("dee")
 	t.Log(result)
 	stopBobs()
