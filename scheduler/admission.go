@@ -21,13 +21,17 @@ type Admission struct {
 	reserved map[model.Tenant][]*model.Job   // cache of reservedAhead
 }
 
-// ownSlot is one of the two Spark jobs that a tenant may run however low its level is: a notebook and one other job.
+// ownSlot is one of the three Spark jobs that a tenant may run however low its level is: a notebook, a stream and one
+// other job. The first two may never end, so they must not keep the third waiting.
 type ownSlot struct {
-	tenant   model.Tenant
-	notebook bool
+	tenant           model.Tenant
+	notebook, stream bool
 }
 
-func slotOf(j *model.Job) ownSlot { return ownSlot{j.Tenant(), j.IsNotebook()} }
+// slotOf returns the slot of a driver, or of an application in client mode.
+func slotOf(j *model.Job) ownSlot {
+	return ownSlot{tenant: j.Tenant(), notebook: j.IsNotebook(), stream: isStream(j) && !j.IsNotebook()}
+}
 
 // NeedsAdmission reports whether Admission applies to a driver. It does not to one that uses no executors.
 func NeedsAdmission(s *model.Settings, d *model.Job) bool {
@@ -92,7 +96,7 @@ func (a *Admission) Add(d *model.Job) {
 
 // Admits reports whether a waiting driver that NeedsAdmission may start. The user's level must have two cores left for
 // it, however large the driver is, because a small job that never ends would otherwise keep a large one out for ever.
-// For a user's notebook and first other job, it is enough that the cluster has those two cores.
+// For the first job in each ownSlot, it is enough that the cluster has those two cores.
 func (a *Admission) Admits(d *model.Job) bool {
 	if len(a.started) == 0 {
 		return true // there is no Spark job to wait for

@@ -49,7 +49,7 @@ func CompareSparkJobs(a, b *model.Job) int {
 type sparkJobs struct {
 	apps    []*model.Job // oldest first
 	drivers model.Amount
-	streams map[model.JobID]bool // by application
+	slots   map[model.JobID]ownSlot // by application
 	// urgent is the two cores for the next Urgent driver that has no application yet, if there is one.
 	urgent model.Amount
 }
@@ -64,16 +64,17 @@ func sparkJobsByTenant(v View) map[model.Tenant]sparkJobs {
 			withoutApp[d.ID] = d
 		}
 	}
-	byTenant, streams := make(map[model.Tenant]sparkJobs), make(map[model.JobID]bool)
+	byTenant, slots := make(map[model.Tenant]sparkJobs), make(map[model.JobID]ownSlot)
 	for app := range v.ActiveApps {
 		if !app.IsSparkApp() || app.ContextStopped {
 			continue
 		}
 		jobs := byTenant[app.Tenant()]
-		jobs.apps, jobs.streams = append(jobs.apps, app), streams
+		jobs.apps, jobs.slots = append(jobs.apps, app), slots
+		slots[app.ID] = slotOf(app)
 		if d, ok := withoutApp[app.Spec.Driver]; ok {
 			jobs.drivers = jobs.drivers.Plus(1, coresAndMemoryOf(d))
-			streams[app.ID] = isStream(d)
+			slots[app.ID] = slotOf(d)
 			delete(withoutApp, d.ID)
 		}
 		byTenant[app.Tenant()] = jobs
@@ -108,16 +109,16 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 	return level
 }
 
-// guaranteed returns the jobs whose smallest executors fit together in room. The user's two slots (see ownSlot) always
-// go to a notebook and to the oldest job that is no stream, because only the end of a job frees its driver's core.
-// Streams are next, and then the other jobs by age.
-func (jobs sparkJobs) guaranteed(room model.Amount) (ids []model.JobID) {
+// guaranteed returns the jobs whose smallest executors fit together in room. A notebook goes first, and then the oldest
+// job that is no stream, because only the end of a job frees its driver's core. Streams are next, and then the other
+// jobs by age. The first job may exceed room, and with allSlots so may the first job in each ownSlot.
+func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.JobID) {
 	var notebooks, streams, finite []*model.Job
 	for _, app := range jobs.apps {
 		switch {
-		case app.IsNotebook():
+		case jobs.slots[app.ID].notebook:
 			notebooks = append(notebooks, app)
-		case jobs.streams[app.ID]:
+		case jobs.slots[app.ID].stream:
 			streams = append(streams, app)
 		default:
 			finite = append(finite, app)
@@ -128,8 +129,9 @@ func (jobs sparkJobs) guaranteed(room model.Amount) (ids []model.JobID) {
 	for _, app := range slices.Concat(notebooks, finite[:oldest], streams, finite[oldest:]) {
 		size := app.Spec.Profile
 		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
-		if !taken[slotOf(app)] || Ratio(withApp, room).Dominant <= 1 {
-			used, taken[slotOf(app)] = withApp, true
+		hasSlot := allSlots && !taken[jobs.slots[app.ID]]
+		if len(ids) == 0 || hasSlot || Ratio(withApp, room).Dominant <= 1 {
+			used, taken[jobs.slots[app.ID]] = withApp, true
 			ids = append(ids, app.ID)
 		}
 	}
@@ -140,15 +142,22 @@ func (jobs sparkJobs) guaranteed(room model.Amount) (ids []model.JobID) {
 //
 // Suppose that Ann's twelve jobs fill 24 cores, and Ben starts one. Her drivers alone reach her level of 12, so ratios
 // would leave her one core for tasks. The 11 cores beside the drivers have a level of 5, which five of her jobs keep.
-func executorLevel(q *party, spark map[model.Tenant]sparkJobs) model.Amount {
+//
+// allSlots reports whether there is a core for each ownSlot in use. If there is not, Ann's notebook and her job must
+// not keep two cores while Ben has none.
+func executorLevel(q *party, spark map[model.Tenant]sparkJobs) (level model.Amount, allSlots bool) {
 	capacity := cappedBy(q.level.Queue, q.limit, model.Amount{})
 	var users []*party
+	slots := make(map[ownSlot]bool)
 	for _, user := range q.members {
-		drivers := spark[model.Tenant{Queue: q.name, User: user.name}].drivers
-		capacity = capacity.Plus(-1, drivers)
-		users = append(users, &party{weight: 1, demand: user.demand.Plus(-1, drivers)})
+		jobs := spark[model.Tenant{Queue: q.name, User: user.name}]
+		capacity = capacity.Plus(-1, jobs.drivers)
+		users = append(users, &party{weight: 1, demand: user.demand.Plus(-1, jobs.drivers)})
+		for _, app := range jobs.apps {
+			slots[jobs.slots[app.ID]] = true
+		}
 	}
-	return levelOf(capacity, users)
+	return levelOf(capacity, users), len(slots) <= capacity.Cores
 }
 
 // levelOf divides each resource of capacity equally between users. The result is at least 1.

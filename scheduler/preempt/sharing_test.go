@@ -119,7 +119,7 @@ func (tm *team) rest() {
 // Every job gets an executor, a user's jobs share that user's part equally, and no core idles while tasks wait.
 func TestSharing_PromisesHoldOnRandomClusters(t *testing.T) {
 	t.Parallel()
-	forSeeds(t, testtier.Size(12, 100), nil, func(s *cluster) {
+	forSeeds(t, testtier.Size(12, 100), []uint64{1056, 2032, 2077, 3066, 3081}, func(s *cluster) {
 		s.stepMs = 1000
 		tm, users := randomTeam(s), 1+s.rnd.IntN(5)
 		for left := 1 + s.rnd.IntN(30); left > 0; {
@@ -144,6 +144,43 @@ func TestSharing_PromisesHoldOnRandomClusters(t *testing.T) {
 				tm.run(11)
 				tm.rest()
 				tm.checkPromises()
+			}
+		}
+	})
+}
+
+// Admission and paused jobs must not deadlock: beside streams and notebooks that never end, every other job finishes.
+func TestSharing_EveryFiniteJobEnds(t *testing.T) {
+	t.Parallel()
+	forSeeds(t, testtier.Size(3, 50), []uint64{16, 49}, func(s *cluster) {
+		s.stepMs = 1000
+		tm := newTeam(s, 4096, slices.Repeat([]int{pickOf(s, 4, 8)}, 2+s.rnd.IntN(2))...)
+		forEver := tm.v().At(tm.tick).Offered().Cores/2 - 1 // they leave two cores
+		hasNotebook := make(map[string]bool)
+		for range 5 + s.rnd.IntN(20) {
+			job := sparkJob{user: pickOf(s, randomUsers...), tasks: pickOf(s, 1, 10, 40), taskSeconds: 5}
+			switch kind := s.rnd.IntN(8); {
+			case kind == 0 && forEver > 0:
+				job.tasks, job.taskSeconds, job.conf = 1, endless, "spark.driver.supervise=true"
+				forEver--
+			case kind == 1 && forEver > 0 && !hasNotebook[job.user]:
+				job.mode, hasNotebook[job.user] = notebook, true
+				forEver--
+			case kind == 2:
+				job.mode = clientMode
+			case kind == 3:
+				job.conf = "spark.hearth.driver.retries=30"
+			}
+			tm.start(job)
+			if other := pickOf(s, tm.jobs...); other.conf != "" && other.app != "" {
+				tm.crash(other)
+			}
+			tm.run(pickOf[int64](s, 0, 0, 5, 30))
+		}
+		unfinished := func(job *sparkJob) bool { return job.tasks > 0 && job.taskSeconds != endless }
+		for began := tm.tick; slices.ContainsFunc(tm.jobs, unfinished); tm.run(30) {
+			if tm.tick-began > 6_000_000 { // enough for one core to run all tasks
+				s.t.Fatalf("jobs do not finish: %s", tm.state())
 			}
 		}
 	})
