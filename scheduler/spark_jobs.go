@@ -109,9 +109,9 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 	return level
 }
 
-// guaranteed returns the jobs whose smallest executors fit together in room. A notebook goes first, and then the oldest
-// job that is no stream, because only the end of a job frees its driver's core. Streams are next, and then the other
-// jobs by age. The first job may exceed room, and with allSlots so may the first job in each ownSlot.
+// guaranteed returns the jobs whose smallest executors fit together in room. The oldest finite job goes first, because
+// only the end of a job frees its driver's core. Notebooks and streams are next, and then the other jobs by age. The
+// first job may exceed room, and with allSlots so may the first job in each ownSlot.
 func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.JobID) {
 	var notebooks, streams, finite []*model.Job
 	for _, app := range jobs.apps {
@@ -126,7 +126,7 @@ func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.
 	}
 	oldest := min(len(finite), 1)
 	used, taken := jobs.urgent, make(map[ownSlot]bool)
-	for _, app := range slices.Concat(notebooks, finite[:oldest], streams, finite[oldest:]) {
+	for _, app := range slices.Concat(finite[:oldest], notebooks, streams, finite[oldest:]) {
 		size := app.Spec.Profile
 		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
 		hasSlot := allSlots && !taken[jobs.slots[app.ID]]

@@ -152,7 +152,7 @@ func TestSharing_PromisesHoldOnRandomClusters(t *testing.T) {
 // Admission and paused jobs must not deadlock: beside streams and notebooks that never end, every other job finishes.
 func TestSharing_EveryFiniteJobEnds(t *testing.T) {
 	t.Parallel()
-	forSeeds(t, testtier.Size(3, 50), []uint64{16, 49}, func(s *cluster) {
+	forSeeds(t, testtier.Size(3, 50), []uint64{16, 49, 2003, 5058}, func(s *cluster) {
 		s.stepMs = 1000
 		tm := newTeam(s, 4096, slices.Repeat([]int{pickOf(s, 4, 8)}, 2+s.rnd.IntN(2))...)
 		forEver := tm.v().At(tm.tick).Offered().Cores/2 - 1 // they leave two cores
