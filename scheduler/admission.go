@@ -101,11 +101,14 @@ func (a *Admission) Admits(d *model.Job) bool {
 	if len(a.started) == 0 {
 		return true // there is no Spark job to wait for
 	}
-	if !a.taken[slotOf(d)] {
-		return a.hasTwoCoresBeside(a.kept, d) || a.LevelHasRoom(d)
-	}
-	if Urgent(d) { // it may exceed the level by half
+	slotIsFree := !a.taken[slotOf(d)]
+	switch {
+	case slotIsFree && a.hasTwoCoresBeside(a.kept, d):
+		return true
+	case Urgent(d): // it may exceed the level by half
 		return model.Amount{}.Plus(3, a.Level(d.Tenant())).Covers(model.Amount{}.Plus(2, a.needWith(d)))
+	case slotIsFree:
+		return a.LevelHasRoom(d)
 	}
 	// The level alone is not enough, because the drivers of users who came earlier may be using it.
 	startedByQueue := make(map[string]model.Amount)

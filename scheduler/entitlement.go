@@ -90,7 +90,7 @@ func Divide(v View) Division {
 // addQueue records the results for a queue whose levels are set, and divides each user's part between Spark jobs.
 func (d *Division) addQueue(q *party, spark map[model.Tenant]sparkJobs, settings model.Settings) {
 	forUsers := levelOf(cappedBy(q.level.Queue, q.limit, model.Amount{}), q.members)
-	forExecutors, allSlots := executorLevel(q, spark)
+	forExecutors, slotsFitQueue := executorLevel(q, spark)
 	q.level.Spark = make(map[string]SparkLevel, len(q.members))
 	d.Levels[q.name] = q.level
 	d.Entitlements[model.QueueScope(q.name)] = q.entitlement
@@ -99,6 +99,7 @@ func (d *Division) addQueue(q *party, spark map[model.Tenant]sparkJobs, settings
 		d.Entitlements[model.MemberScope(tenant)] = user.entitlement
 		jobs, limit := spark[tenant], settings.UserLimit(user.name)
 		q.level.Spark[user.name] = jobs.divide(cappedBy(forUsers, limit, model.Amount{}), settings)
+		allSlots := slotsFitQueue && limit.Allows(jobs.drivers, model.Amount{Cores: jobs.slotsInUse()})
 		for _, id := range jobs.guaranteed(cappedBy(forExecutors, limit, jobs.drivers), allSlots) {
 			d.Guaranteed[id] = true
 		}

@@ -109,15 +109,17 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 	return level
 }
 
-// guaranteed returns the jobs whose smallest executors fit together in room. The oldest finite job goes first, because
-// only the end of a job frees its driver's core. Notebooks and streams are next, and then the other jobs by age. The
-// first job may exceed room, and with allSlots so may the first job in each ownSlot.
+// guaranteed returns the jobs whose smallest executors fit together in room. A notebook that runs a cell goes first,
+// and then the oldest finite job, because only the end of a job frees its driver's core. Idle notebooks and streams are
+// next, and then the other jobs by age. The first job may exceed room, and with allSlots so may each ownSlot's first.
 func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.JobID) {
-	var notebooks, streams, finite []*model.Job
+	var busyNotebooks, idleNotebooks, streams, finite []*model.Job
 	for _, app := range jobs.apps {
 		switch {
+		case jobs.slots[app.ID].notebook && targetOf(app, model.ProfileDefault) > 0:
+			busyNotebooks = append(busyNotebooks, app)
 		case jobs.slots[app.ID].notebook:
-			notebooks = append(notebooks, app)
+			idleNotebooks = append(idleNotebooks, app)
 		case jobs.slots[app.ID].stream:
 			streams = append(streams, app)
 		default:
@@ -126,7 +128,7 @@ func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.
 	}
 	oldest := min(len(finite), 1)
 	used, taken := jobs.urgent, make(map[ownSlot]bool)
-	for _, app := range slices.Concat(finite[:oldest], notebooks, streams, finite[oldest:]) {
+	for _, app := range slices.Concat(busyNotebooks, finite[:oldest], idleNotebooks, streams, finite[oldest:]) {
 		size := app.Spec.Profile
 		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
 		hasSlot := allSlots && !taken[jobs.slots[app.ID]]
@@ -136,6 +138,14 @@ func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.
 		}
 	}
 	return ids
+}
+
+func (jobs sparkJobs) slotsInUse() int {
+	inUse := make(map[ownSlot]bool)
+	for _, app := range jobs.apps {
+		inUse[jobs.slots[app.ID]] = true
+	}
+	return len(inUse)
 }
 
 // executorLevel divides what a queue has beside its users' Spark drivers, which cannot be preempted.
@@ -148,16 +158,14 @@ func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.
 func executorLevel(q *party, spark map[model.Tenant]sparkJobs) (level model.Amount, allSlots bool) {
 	capacity := cappedBy(q.level.Queue, q.limit, model.Amount{})
 	var users []*party
-	slots := make(map[ownSlot]bool)
+	slots := 0
 	for _, user := range q.members {
 		jobs := spark[model.Tenant{Queue: q.name, User: user.name}]
 		capacity = capacity.Plus(-1, jobs.drivers)
 		users = append(users, &party{weight: 1, demand: user.demand.Plus(-1, jobs.drivers)})
-		for _, app := range jobs.apps {
-			slots[jobs.slots[app.ID]] = true
-		}
+		slots += jobs.slotsInUse()
 	}
-	return levelOf(capacity, users), len(slots) <= capacity.Cores
+	return levelOf(capacity, users), slots <= capacity.Cores
 }
 
 // levelOf divides each resource of capacity equally between users. The result is at least 1.

@@ -560,3 +560,24 @@ func TestSharing_DriversDoNotCountOnAQueueThatIsNotPreemptible(t *testing.T) {
 	}
 	tm.settles("ann:1 ann:1 ann:1 ann:waits ann:waits ann:waits")
 }
+
+func TestSharing_BusyNotebookIsTheLastToPause(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, 6)
+	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
+	tm.start(longJob("ann"))
+	tm.start(longJob("ann"))
+	tm.settles("ann:1 ann:1 ann:1")
+	tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: endless})
+	tm.settles("ann:0 ann:1 ann:0 ann:1")
+}
+
+func TestSharing_JobEndsBesideAStreamWithinALimit(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	tm.must(setting("user_cores", "3"))
+	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
+	tm.settles("ann:2")
+	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: 5})
+	tm.settles("ann:2")
+}
