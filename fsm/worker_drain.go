@@ -72,7 +72,7 @@ func (t *tx) decommission(id model.WorkerID, d *model.Drain) {
 // killDrained kills a process because of a drain, and reports whether it did.
 func (t *tx) killDrained(ref model.ExecutorRef, reason string) bool {
 	e, ok := t.killProcess(ref, reason)
-	if ok && t.policyOf(e).Drain == model.DrainRelaunch {
+	if ok && t.policyOf(e).Exit == model.ExitIsRelaunched {
 		e.Leaving = true
 	}
 	return ok

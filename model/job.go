@@ -106,7 +106,7 @@ type JobSpec struct {
 
 	// The following fields are for cluster-mode drivers.
 
-	// Supervise relaunches the driver if it fails or its worker is lost.
+	// Supervise says that the driver is meant to run for ever. See also Relaunched.
 	Supervise bool
 	// SparkSubmit marks a driver whose command is spark-submit. The worker takes that program from the
 	// Spark installation that Require selects. Profile.MemoryMiB is then not a limit.
@@ -133,19 +133,19 @@ func (s *JobSpec) IsDriver() bool { return s.Kind == KindDriver }
 // LongRunning reports whether the job is meant to run for ever: it is a service or a supervised driver.
 func (s *JobSpec) LongRunning() bool { return s.Kind == KindService || s.Supervise }
 
+// Relaunched reports whether a driver runs again if it fails or its worker is lost: it is supervised, or has retries.
+func (s *JobSpec) Relaunched() bool {
+	hasRetries := s.IsDriver() && s.MaxFailures > 1
+	return s.Supervise || hasRetries
+}
+
 // LimitRetries applies --retries: the job runs again at most n times after a failure. Set Kind and Supervise first.
-//
-// A batch job counts the retries of each index, and other kinds count all failures. A driver needs supervision to run
-// again, so a retry turns that on. Zero does not, because supervision also restarts a driver whose worker is drained.
+// A batch job counts the retries of each index, and other kinds count all failures.
 func (s *JobSpec) LimitRetries(n int) {
-	if s.Kind == KindBatch {
+	switch {
+	case s.Kind == KindBatch:
 		s.Retries = n
-		return
-	}
-	if s.IsDriver() && n > 0 {
-		s.Supervise = true
-	}
-	if s.LongRunning() {
+	case s.LongRunning(), s.IsDriver() && n > 0:
 		s.MaxFailures = n + 1
 	}
 }

@@ -100,8 +100,11 @@ func (s *JobSpec) Policy() Policy {
 	if s.Kind == KindBatch || s.IsDriver() {
 		p.Failure.DelayFirstMs, p.Failure.DelayMaxMs = s.retryDelays()
 	}
-	if s.IsDriver() && !s.Supervise { // it runs only once, so it is not stopped in favor of another attempt
-		p.Exit, p.Drain, p.Stop = ExitEndsDriver, DrainWait, StopSignal
+	if s.IsDriver() && !s.Supervise { // it will end by itself, and another attempt would repeat its work
+		p.Drain = DrainWait
+	}
+	if s.IsDriver() && !s.Relaunched() {
+		p.Exit, p.Stop = ExitEndsDriver, StopSignal
 	}
 	if s.MaxFailures > 0 {
 		p.Failure.Limit = s.MaxFailures
@@ -125,7 +128,7 @@ func (s *JobSpec) PolicyUnder(d *Job) Policy {
 }
 
 // hasSuccessor reports whether a later attempt, or a later job with the same name, must not overlap with this one.
-func (s *JobSpec) hasSuccessor() bool { return s.Supervise || s.Replace || s.ScheduledTime != "" }
+func (s *JobSpec) hasSuccessor() bool { return s.Relaunched() || s.Replace || s.ScheduledTime != "" }
 
 // retryDelays returns FailurePolicy.DelayFirstMs and DelayMaxMs.
 func (s *ProcessSpec) retryDelays() (firstMs, maxMs int64) {

@@ -113,7 +113,7 @@ const (
 	DriverBackoffMaxMs = 60 * 1000
 	// DriverStableMs is the run time that resets the backoff, as in Spark's DriverRunner.
 	DriverStableMs = 5 * 1000
-	// DriverUnconfirmedExitMs delays the relaunch of a supervised driver whose worker became
+	// DriverUnconfirmedExitMs delays the relaunch of a driver whose worker became
 	// unresponsive. If that worker is cut off, it kills the old attempt in this time.
 	DriverUnconfirmedExitMs = 6 * 1000
 	// DriverFenceGraceMs is the delay between SIGTERM and SIGKILL for an attempt whose successor may

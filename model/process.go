@@ -34,10 +34,11 @@ type ProcessSpec struct {
 	KillGraceMs int64
 	// EnforceMemory makes the allocated memory a hard limit, and requires CapabilityMemoryLimit.
 	EnforceMemory bool
-	// MaxFailures fails a supervised driver after this many failed attempts, and a service after this many
-	// failures without a stable run. Zero means no limit. Users set it with --retries N, which makes it N+1.
+	// MaxFailures fails a driver after this many failed attempts, and a service after this many
+	// failures without a stable run. Users set it with --retries N, which makes it N+1. With zero, a LongRunning
+	// job has no limit, and any other driver runs once.
 	MaxFailures int
-	// RetryDelayMs is the pause between a failure and the next try of a job's index or a supervised driver.
+	// RetryDelayMs is the pause between a failure and the next try of a job's index or a driver.
 	// Zero means the default; see FailurePolicy.RetryDelay.
 	RetryDelayMs int64
 	// Replace kills the owner's other jobs with the same name. The job starts once all their processes have exited.

@@ -86,12 +86,8 @@ func (s JobSpec) validateDriver() (errs []error) {
 	if len(s.Command.Argv) == 0 {
 		bad("command: must not be empty")
 	}
-	if s.MaxFailures != 0 && !s.Supervise {
-		bad("retries: a driver is restarted only if it is supervised; add supervise")
-	}
-	if s.RetryDelayMs != 0 && !s.Supervise {
-		bad("retry delay: a driver is restarted only if it is supervised; " +
-			"add --supervise, or --retries to limit its tries")
+	if s.RetryDelayMs != 0 && !s.Relaunched() {
+		bad("retry delay: has no effect on a driver that runs only once; add --retries or --supervise")
 	}
 	if s.Executors != 0 || s.MinExecutors != 0 || s.CoresMax != 0 || len(s.Prefer) > 0 {
 		bad("executors, min_executors, cores_max and prefer: a driver is one process; " +
@@ -132,14 +128,14 @@ func (s JobSpec) validateBatch(bad func(string, ...any)) {
 	case batch && s.Retries == 0 && s.RetryDelayMs != 0:
 		bad("retry delay: has no effect on a job without retries; add --retries")
 	case !batch && !s.IsDriver() && s.RetryDelayMs != 0:
-		bad("retry delay: supported only for batch jobs and supervised drivers; remove --retry-delay")
+		bad("retry delay: supported only for batch jobs and drivers; remove --retry-delay")
 	}
 }
 
 // validatePlace validates the queue, gang size and preferred labels.
 func (s JobSpec) validatePlace(bad func(string, ...any)) {
 	if s.MaxFailures != 0 && s.Kind != KindService && !s.IsDriver() {
-		bad("MaxFailures: applies to services and supervised drivers; for a batch job, set Retries")
+		bad("MaxFailures: applies to services and drivers; for a batch job, set Retries")
 	}
 	validateQueue(bad, s.Queue)
 	switch {

@@ -30,7 +30,7 @@ type ownSlot struct {
 
 // slotOf returns the slot of a driver, or of an application in client mode.
 func slotOf(j *model.Job) ownSlot {
-	return ownSlot{tenant: j.Tenant(), notebook: j.IsNotebook(), stream: isStream(j) && !j.IsNotebook()}
+	return ownSlot{tenant: j.Tenant(), notebook: j.IsNotebook(), stream: j.Spec.LongRunning() && !j.IsNotebook()}
 }
 
 // NeedsAdmission reports whether Admission applies to a driver. It does not to one that uses no executors.
@@ -42,14 +42,11 @@ func NeedsAdmission(s *model.Settings, d *model.Job) bool {
 // notebook, or a stream that restarts and whose place another job may have taken meanwhile.
 func Urgent(d *model.Job) bool {
 	restarts := len(d.Finished) > 0 || len(d.Replaces) > 0
-	if restarts && isStream(d) {
+	if restarts && d.Spec.LongRunning() {
 		return true
 	}
 	return d.IsNotebook()
 }
-
-// isStream reports whether a driver is supervised without a limit on its retries.
-func isStream(d *model.Job) bool { return d.Spec.Supervise && d.Spec.MaxFailures == 0 }
 
 func usesExecutors(d *model.Job) bool {
 	return d.Spec.SparkSubmit && d.Spec.ExecutorProfile.MemoryMiB > 0

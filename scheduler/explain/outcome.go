@@ -50,7 +50,7 @@ func (x *Explainer) attemptOutcome(d *model.Job, apps []*model.Job) (out []api.W
 	return append(out, x.resourceUse(d)...)
 }
 
-// earlierFailure locates the first failure of a supervised driver, unless that ended its last attempt.
+// earlierFailure locates the first failure of a relaunched driver, unless that ended its last attempt.
 func (x *Explainer) earlierFailure(d *model.Job) []api.WhyReason {
 	i := slices.IndexFunc(d.Finished, func(e *model.Executor) bool {
 		return e.Cause == model.CauseApp || e.Cause == model.CauseStart

@@ -29,9 +29,9 @@ const (
 	KillGraceProperty = "spark.hearth.driver.killGrace"
 	// MaxRuntimeProperty is how long after its submission the driver fails, such as 90m.
 	MaxRuntimeProperty = "spark.hearth.driver.maxRuntime"
-	// RetriesProperty is how often a driver that fails runs again. Above 0, it implies spark.driver.supervise.
+	// RetriesProperty is how often a driver that fails runs again.
 	RetriesProperty = "spark.hearth.driver.retries"
-	// RetryDelayProperty is the pause before a supervised driver that has failed is restarted, such as 2m.
+	// RetryDelayProperty is the pause before a driver that has failed is restarted, such as 2m.
 	RetryDelayProperty = "spark.hearth.driver.retryDelay"
 	// ReplaceProperty is true or false, and sets model.ProcessSpec.Replace. It needs spark.app.name.
 	ReplaceProperty = "spark.hearth.driver.replace"

@@ -52,7 +52,8 @@ func (f *workFlags) bind(cmd *cobra.Command, retriesDefault string) {
 	fs.StringVar(&f.name, "name", "", "job name (default: the program name)")
 	f.python.bind(fs)
 	f.recurring.bind(cmd)
-	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver whenever it fails or its worker is lost")
+	fs.BoolVar(&f.supervise, "supervise", false,
+		"the job runs for ever: restart its driver whenever it fails, or its worker is lost or drained")
 	fs.IntVar(&f.retries, "retries", 0, "how many times to run a failed job again (default: "+retriesDefault+")")
 	cmdutil.DurationVar(fs, &f.retryDelay, "retry-delay", 0,
 		"time between a failure and the next try (default with --schedule: 30s, doubling up to 5m)")
@@ -101,7 +102,8 @@ func addSecrets(props map[string]string, flags []string) error {
 
 const disconnectUsage = "what a worker does with the job's processes when it cannot reach the leader: " +
 	"singleton stops them, so that two copies never run at the same time; keep lets them run, " +
-	"although a host that is cut off from the network still stops jobs that have --supervise, --replace or --schedule"
+	"although a host that is cut off from the network still stops drivers with --supervise or --retries, " +
+	"and jobs with --replace or --schedule"
 
 const recurringHelp = `With --replace, Hearth first stops your other jobs that have the same --name, and
 starts the new job once all of their processes have exited. With

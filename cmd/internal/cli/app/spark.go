@@ -72,7 +72,6 @@ a file that is already on the workers.
 
 By default, submit returns as soon as the driver has been assigned to a worker.
 With --wait, it waits until the job ends, and exits with the job's exit code.
---retries above 0 implies --supervise.
 
 ` + recurringHelp,
 		Example: "  hearth spark submit --follow --requirements . jobs/etl.py 2026-11-30\n" +

@@ -73,7 +73,7 @@ service that has never started fails, after ten tries.
 
 With --deploy-mode cluster, the command is a driver: it runs once, in a private
 directory, and can start work of its own, for example with "hearth run". That work
-ends when the driver exits. --retries above 0 implies --supervise. Workers download each
+ends when the driver exits. Workers download each
 --artifact from an http, https or file URL, and do not unpack it. If the URL has no
 #sha256=DIGEST, submit downloads the artifact first to compute it.
 
