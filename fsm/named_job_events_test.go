@@ -613,3 +613,21 @@ func TestRuns_KeepTheirQueue(t *testing.T) {
 		t.Errorf("got the queues %q, want the old one for the run and the first skip", got)
 	}
 }
+
+func TestEvents_JobWithRetriesIsNoStream(t *testing.T) {
+	t.Parallel()
+	r := newEventRig(t)
+	spec := driverOf(false)
+	spec.Named = true
+	spec.LimitRetries(3)
+	for range 2 {
+		id := r.register(spec)
+		r.pass(11 * rigMinute) // in the queue
+		r.crash(id, 1, 40*rigMinute)
+		r.crash(id, 3, 1000)
+		r.hears("failed")
+		r.pass(23 * rigHour)
+	}
+	r.register(spec)
+	r.register(spec) // a second day may run beside the first
+}

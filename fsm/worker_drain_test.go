@@ -454,3 +454,20 @@ func TestDrain_ReleasedPeerIsNotRelaunched(t *testing.T) {
 	w.must(drain(model.Drain{}, "w2"))
 	check("after another drain", 1)
 }
+
+func TestDrain_DriverWithRetriesRunsUntilTheDeadline(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(2, 8)
+	spec := driverOf(false)
+	spec.LimitRetries(1)
+	id := w.must(submitDriver(spec)).Job
+	w.launch(id, "w1")
+
+	w.must(drain(model.Drain{}, "w1"))
+	w.checkState(id, 1, model.ExecutorRunning)
+	w.must(stopDrained("w1", w.worker("w1").Drain.Index, "the deadline", id.Ref(1)))
+	w.report1("w1", ended(id, 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	if d := w.driver(id); driverstate.Of(d) != driverstate.Relaunching || len(d.Failures) > 0 {
+		t.Errorf("the driver is %+v, want RELAUNCHING with its retry unused", d)
+	}
+}

@@ -125,8 +125,8 @@ func TestSubmit_RetriesHaveOneMeaning(t *testing.T) {
 	for in, want := range map[*apiv1.SubmitRequest]limits{
 		{Command: command}:                                         {retries: 2},
 		{Command: command, Service: true}:                          {maxFailures: 3},
-		{Command: command, DeployMode: "cluster"}:                  {maxFailures: 3, supervise: true},
-		{Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}}: {maxFailures: 3, supervise: true},
+		{Command: command, DeployMode: "cluster"}:                  {maxFailures: 3},
+		{Spark: &apiv1.SparkApplication{Resource: "file:/etl.py"}}: {maxFailures: 3},
 	} {
 		in.Retries, in.MaxRuntime = new(int32(2)), "2d"
 		spec, _, err := specOf(in, cluster, nil)

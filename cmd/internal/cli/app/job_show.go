@@ -218,6 +218,8 @@ func printDriver(w io.Writer, d api.DriverView) {
 			failures = "at least " + failures
 		}
 		field(w, "supervised", "yes, with "+failures)
+	} else if d.Retries != nil {
+		fieldf(w, "failures", "%d", d.Failures)
 	}
 	older := max(0, len(d.Apps)-model.MaxDriverAttempts)
 	if older > 0 {

@@ -164,8 +164,8 @@ func TestRetries_CountFurtherTriesInEveryCommand(t *testing.T) {
 		"--service":                         {0, 0, false},
 		"--service --retries 0":             {0, 1, false},
 		"--deploy-mode cluster --supervise": {0, 0, true},
-		"--deploy-mode cluster --retries 2": {0, 3, true},
-		"--deploy-mode cluster --retries 0": {0, 0, false}, // supervision would run it again after a drain
+		"--deploy-mode cluster --retries 2": {0, 3, false},
+		"--deploy-mode cluster --retries 0": {0, 0, false},
 	} {
 		spec, err := specOf(t, nil, append(strings.Fields(args), "true")...)
 		if got := (limits{spec.Retries, spec.MaxFailures, spec.Supervise}); err != nil || got != want {
@@ -180,8 +180,8 @@ func TestRetries_CountFurtherTriesInEveryCommand(t *testing.T) {
 
 	_, req, _ := parseSpark(t, "--retries 2 --max-runtime 1d file:/app.py")
 	spec, err := req.Spec([]string{"m1:7077"})
-	if err != nil || spec.MaxFailures != 3 || !spec.Supervise || spec.MaxRuntimeMs != (24*time.Hour).Milliseconds() {
-		t.Errorf("spark submit: got %+v, %v; want three supervised tries within a day", spec, err)
+	if err != nil || spec.MaxFailures != 3 || spec.Supervise || spec.MaxRuntimeMs != (24*time.Hour).Milliseconds() {
+		t.Errorf("spark submit: got %+v, %v; want three tries within a day, without supervision", spec, err)
 	}
 
 	for args, want := range map[string]int{"": 0, "--retries 2": 2} {
