@@ -22,6 +22,8 @@ import org.apache.spark.api.plugin.*;
  *   <li>HearthStateKeeper keeps the executors that hold the state of a stream.
  *   <li>HearthIdleClock keeps smaller executors that Hearth would only replace.
  * </ul>
+ *
+ * <p>It installs none of them unless HearthRelease accepts the release.
  */
 public class HearthAllocation implements SparkPlugin, DriverPlugin {
   /** Spark prepends this list to spark.plugins, which a program may replace. */
@@ -29,7 +31,14 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
 
   private static final String EXTENSIONS = "spark.sql.extensions";
 
+  private static final String DYNAMIC = "spark.dynamicAllocation.enabled";
+
+  /** The values that Hearth has chosen: see sizing.Defaults. */
+  private static final String DEFAULTS = "spark.executorEnv.HEARTH_DEFAULTS";
+
   private SparkContext context;
+
+  /** It is null if the plugin leaves Spark alone. */
   private Timer timer;
 
   /** It is null unless the application uses dynamic allocation on a cluster. */
@@ -48,8 +57,16 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
     this.context = context;
     SparkConf conf = context.conf();
     removeFromPlugins(conf);
-    boolean dynamic = conf.getBoolean("spark.dynamicAllocation.enabled", false);
-    if (!dynamic || !context.master().startsWith("spark://")) {
+    if (!context.master().startsWith("spark://")) {
+      return Collections.emptyMap();
+    }
+    String problem = HearthRelease.problem();
+    if (problem != null) {
+      fallBack(conf, problem);
+      return Collections.emptyMap();
+    }
+    timer = new Timer("hearth-allocation", true);
+    if (!conf.getBoolean(DYNAMIC, false)) {
       return Collections.emptyMap();
     }
     try {
@@ -61,6 +78,22 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
       warn(e);
     }
     return Collections.emptyMap();
+  }
+
+  /** Withdraws Hearth's default of dynamic allocation, which is safe only with this plugin. */
+  private static void fallBack(SparkConf conf, String problem) {
+    String defaults = conf.get(DEFAULTS, "");
+    if (defaults.contains("dynamic=true")) {
+      conf.set(DYNAMIC, "false").set(DEFAULTS, defaults.replace("dynamic=true", "dynamic=false"));
+    }
+    System.err.println(
+        "WARNING: Hearth: "
+            + problem
+            + ", so this job requests executors as on Spark Standalone, with "
+            + DYNAMIC
+            + "="
+            + conf.get(DYNAMIC, "false")
+            + ". Upgrade Hearth, or choose another release with --spark-version.");
   }
 
   /** Executors get the driver's properties, and need not have this class. */
@@ -76,10 +109,9 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
 
   /** Spark calls this last in the constructor of SparkContext, and so before the first job. */
   public void registerMetrics(String app, PluginContext unused) {
-    if (!context.master().startsWith("spark://")) {
+    if (timer == null) {
       return;
     }
-    timer = new Timer("hearth-allocation", true);
     try {
       HearthBarrierReporter.install(context, timer);
       if (parallelism == null) {
@@ -104,7 +136,7 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
     }
   }
 
-  /** The error is usually a LinkageError, in a release that has changed the classes in use. */
+  /** Reports a difference in this release that HearthRelease has missed. */
   static void warn(Throwable e) {
     System.err.println(
         "WARNING: Hearth cannot adapt dynamic allocation to this Spark release, so barrier stages"

@@ -6,6 +6,7 @@ import java.util.TimerTask;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.*;
+import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import org.apache.spark.storage.RDDInfo;
 import scala.collection.Iterator;
 import scala.collection.immutable.$colon$colon;
@@ -38,7 +39,7 @@ class HearthBarrierReporter extends SparkListener {
 
   private HearthBarrierReporter(Object backend) {
     this.backend = backend;
-    this.kill = HearthReflection.method(backend, "doKillExecutors");
+    this.kill = HearthReflection.method(CoarseGrainedSchedulerBackend.class, "doKillExecutors");
   }
 
   static void install(SparkContext context, Timer timer) {

@@ -14,9 +14,8 @@ import org.apache.spark.util.SystemClock;
  * replace it, once a minute.
  */
 class HearthIdleClock extends SystemClock {
-  private static final String CLOCK = "org$apache$spark$scheduler$dynalloc$ExecutorMonitor$$clock";
-  private static final String INITIALIZING =
-      "org$apache$spark$ExecutorAllocationManager$$initializing";
+  static final String CLOCK = "org$apache$spark$scheduler$dynalloc$ExecutorMonitor$$clock";
+  static final String INITIALIZING = "org$apache$spark$ExecutorAllocationManager$$initializing";
   private static final int DEFAULT_PROFILE = 0;
   private static final long TICK_MS = 200L;
 
@@ -34,7 +33,7 @@ class HearthIdleClock extends SystemClock {
 
   static void install(SparkContext context, ExecutorAllocationManager manager, Timer timer) {
     final HearthIdleClock clock = new HearthIdleClock(context, manager);
-    clock.tick(); // an unknown release fails here, and does not end the timer
+    clock.tick();
     HearthReflection.set(manager.executorMonitor(), ExecutorMonitor.class, CLOCK, clock);
     TimerTask tick =
         new TimerTask() {

@@ -48,8 +48,8 @@ class HearthPacer extends SparkListener {
       return;
     }
     final HearthPacer pacer = new HearthPacer(context, manager, parallelism);
+    pacer.tick(); // sets the maximum, without which a timeout of 0 would flood the master
     pacer.setInManager("sustainedSchedulerBacklogTimeoutS", Long.valueOf(0L));
-    pacer.tick();
     context.listenerBus().addToManagementQueue(pacer);
     TimerTask tick =
         new TimerTask() {

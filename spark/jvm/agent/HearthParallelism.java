@@ -27,8 +27,10 @@ public class HearthParallelism implements RpcEndpoint {
   static final int MAX_BLIND_PARTITIONS = 96;
 
   /** These split files and merge shuffle partitions, and make few partitions of little data. */
-  private static final String[] SIZE_AWARE = {
-    ".FilePartition$.", ".StreamFileInputFormat.", ".CoalesceShufflePartitions."
+  static final String[] SIZE_AWARE = {
+    "org.apache.spark.sql.execution.datasources.FilePartition$",
+    "org.apache.spark.input.StreamFileInputFormat",
+    "org.apache.spark.sql.execution.adaptive.CoalesceShufflePartitions",
   };
 
   /** Spark sends the properties below spark.network to the masters: see jvm.ParallelismProperty. */

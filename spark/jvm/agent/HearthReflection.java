@@ -4,7 +4,7 @@ import org.apache.spark.SparkConf;
 
 /**
  * Reaches the parts of Spark that have no API. Each method throws an IllegalStateException in a
- * release that lacks the member.
+ * release that lacks the member, so add each new use to the checks in HearthRelease.
  */
 class HearthReflection {
   /** Reads a private field. */
@@ -39,9 +39,9 @@ class HearthReflection {
     }
   }
 
-  /** Finds a public method by its name alone, because parameter types differ between releases. */
-  static Method method(Object object, String name) {
-    for (Method method : object.getClass().getMethods()) {
+  /** Finds a method by its name alone, because parameter types differ between releases. */
+  static Method method(Class owner, String name) {
+    for (Method method : owner.getDeclaredMethods()) {
       if (method.getName().equals(name)) {
         return method;
       }

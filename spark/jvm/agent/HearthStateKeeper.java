@@ -48,12 +48,20 @@ class HearthStateKeeper extends SparkListener {
       return;
     }
     TaskInfo task = event.taskInfo();
-    BlockManagerId executor =
-        BlockManagerId$.MODULE$.apply(task.executorId(), task.host(), 1, Option.empty());
-    RDDBlockId block = new RDDBlockId(rddOf(event.stageId()), 0);
-    BlockUpdatedInfo cached =
-        new BlockUpdatedInfo(executor, block, StorageLevel.MEMORY_ONLY(), 0L, 0L);
-    monitor.onBlockUpdated(new SparkListenerBlockUpdated(cached));
+    monitor.onBlockUpdated(cached(event.stageId(), task.executorId(), task.host()));
+  }
+
+  /** Returns the event that says that an executor holds the state of a stage. */
+  static SparkListenerBlockUpdated cached(int stage, String executorId, String host) {
+    BlockManagerId executor = BlockManagerId$.MODULE$.apply(executorId, host, 1, Option.empty());
+    RDDBlockId block = new RDDBlockId(rddOf(stage), 0);
+    return new SparkListenerBlockUpdated(
+        new BlockUpdatedInfo(executor, block, StorageLevel.MEMORY_ONLY(), 0L, 0L));
+  }
+
+  /** Returns the event that undoes those of cached. */
+  static SparkListenerUnpersistRDD released(int stage) {
+    return new SparkListenerUnpersistRDD(rddOf(stage));
   }
 
   public void onStageCompleted(SparkListenerStageCompleted event) {
@@ -80,7 +88,7 @@ class HearthStateKeeper extends SparkListener {
 
   void release(Object stage) {
     if (stage != null) {
-      monitor.onUnpersistRDD(new SparkListenerUnpersistRDD(rddOf(((Integer) stage).intValue())));
+      monitor.onUnpersistRDD(released(((Integer) stage).intValue()));
     }
   }
 
