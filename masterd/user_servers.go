@@ -1,7 +1,6 @@
 package masterd
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/hearthd/hearth/masterd/userserver"
@@ -85,7 +84,7 @@ func (m *Master) serveConnect(ctx context.Context) error {
 	}
 	return connect.NewProxy(connect.Config{
 		Listener:     m.connectLis,
-		TLS:          cmp.Or(m.deps.HTTPTLS, tlsconf.Optional(m.deps.ServerTLS)),
+		TLS:          tlsconf.Optional(m.deps.ServerTLS), // not HTTPTLS, because clients trust only the cluster's CA
 		Cluster:      m.userServers.ConnectCluster(),
 		Dial:         m.deps.dial,
 		StartTimeout: m.cfg.Spark.Connect.Servers.StartTimeout,

@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
@@ -187,6 +189,35 @@ func TestHTTP_RoleOfEachCredential(t *testing.T) {
 			if resp.StatusCode != want {
 				t.Errorf("certificate optional: %t: %s: got status %d, want %d", tc.certOptional, request, resp.StatusCode, want)
 			}
+		}
+	}
+}
+
+// The guides for dbt and JDBC trust only the cluster's CA.
+func TestConnect_IgnoresTheCertificateForBrowsers(t *testing.T) {
+	testtier.Real(t)
+	const name = "hearth.example.org"
+	master := testca.New(t).Source(t, tlsconf.RoleMaster, "cluster", name)
+	files := testca.Files(testca.Of(t, "public").Issue(t, tlsconf.RoleMaster, "browsers", time.Hour, name))
+	public, err := tlsconf.LoadPublic(files.CertFile, files.KeyFile, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var cfg masterd.Config
+	cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open = true, true
+	m := startMaster(t, cfg, func(d *masterd.Deps) {
+		d.ServerTLS, d.ClientTLS, d.HTTPTLS = master.Server(), master.Client(), master.HTTPS(public)
+	})
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(master.Authorities())
+	dialer := tls.Dialer{Config: &tls.Config{ServerName: name, RootCAs: roots, NextProtos: []string{"h2", "http/1.1"}}}
+	for addr, wantTrusted := range map[string]bool{m.SparkConnectAddr(): true, m.HTTPAddr(): false} {
+		conn, err := dialer.DialContext(t.Context(), "tcp", addr)
+		if err == nil {
+			_ = conn.Close()
+		}
+		if (err == nil) != wantTrusted {
+			t.Errorf("%s: got %v, want the cluster's certificate: %t", addr, err, wantTrusted)
 		}
 	}
 }
