@@ -102,24 +102,30 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 		return Result{}, true
 	}
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
-		if _, ok := t.secrets.get(secretKey(t.callerName(c), secrets[target])); !ok {
-			return reject(model.RejectInvalid,
-				"%s has no secret with the name that you gave for %s (not shown, in case it is a value); "+
-					"see `hearth secret list` and `hearth secret set`",
-				t.callerName(c), target), false
+		if _, ok := t.secrets.get(secretKey(t.callerName(c), secrets[target])); ok {
+			continue
 		}
+		defaults, _ := model.ParseSecrets(t.meta.settings.SparkDefaults[model.SparkSecretsProperty])
+		if name := defaults[target]; name == secrets[target] {
+			return reject(model.RejectInvalid, "the cluster's defaults need the secret %q for %s; "+
+				"create it with `hearth secret set %[1]s`, or leave them out with --secret ''", name, target), false
+		}
+		return reject(model.RejectInvalid,
+			"%s has no secret with the name that you gave for %s (not shown, in case it is a value); "+
+				"see `hearth secret list` and `hearth secret set`",
+			t.callerName(c), target), false
 	}
 	return Result{}, true
 }
 
 // checkStoredSecrets checks that the owner still has the secrets of a submission that was admitted earlier. Unlike
-// admitSecrets, it names a missing one: that name has been a secret's, so it is no misplaced value.
+// admitSecrets, it names a missing one: that name has been a secret's or is a default, so it is no misplaced value.
 func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) (Result, bool) {
 	secrets := s.Secrets
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		if _, ok := t.secrets.get(secretKey(key.QualifiedOwner(), secrets[target])); !ok {
-			return reject(model.RejectInvalid, "the secret %q for %s has been deleted; "+
-				"%s must create it again with `hearth secret set %[1]s`", secrets[target], target, key.Owner), false
+			return reject(model.RejectInvalid, "the secret %q for %s does not exist; "+
+				"%s must create it with `hearth secret set %[1]s`", secrets[target], target, key.Owner), false
 		}
 	}
 	return Result{}, true

@@ -22,7 +22,13 @@ func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	if !sameWork(s, stored) {
 		return reject(model.RejectInvalid, "the submission differs from that of %s", id)
 	}
-	s.PythonLock, s.ScheduledTime = stored.PythonLock, stored.ScheduledTime
+	if res, ok := t.checkStoredSecrets(key, s); !ok {
+		return res
+	}
+	s.PythonLock, s.ScheduledTime = "", stored.ScheduledTime
+	if s.Python.Equal(stored.Python) { // the cluster's default requirements may have changed
+		s.PythonLock = stored.PythonLock
+	}
 	res = t.submitAs(key, model.CredentialRerun, s, p.GetToken())
 	if res.Rejection == model.RejectNone {
 		t.auditLine(c, "rerun "+string(id), string(res.Job))
@@ -56,9 +62,6 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, 
 			"%s is still active; wait for it to end, or stop it with `hearth kill --wait %[1]s`", id)
 	}
 	if res.Rejection == model.RejectNone {
-		res, _ = t.checkStoredSecrets(key, s)
-	}
-	if res.Rejection == model.RejectNone {
 		res = t.checkRerunOverlap(key, s)
 	}
 	return key, s, res
@@ -88,7 +91,8 @@ func (v *View) Applied(c *replogv1.Command) bool {
 }
 
 // CheckRerun returns the owner and the submission of a job, or the *model.RejectedError with which the FSM would
-// refuse to rerun it for c's caller. The caller may modify the submission.
+// refuse to rerun it for c's caller. It does not check the secrets, which depend on the cluster's current defaults.
+// The caller may modify the submission.
 func (v *View) CheckRerun(c *replogv1.Command, id model.JobID) (model.JobKey, model.JobSpec, error) {
 	key, s, res := v.readOnly().admitRerun(c, id)
 	return key, s, res.Err()

@@ -377,7 +377,7 @@ func (t *tx) keepPythonLock(r *model.Job, lock string) {
 	if err != nil || s.PythonLock != "" {
 		return
 	}
-	if python := s.Python; python != nil && *python == *spec.Python {
+	if s.Python.Equal(spec.Python) {
 		s.PythonLock = lock
 		t.editNamedJob(key).Schedule.Submission = codec.EncodeSubmission(s)
 	}

@@ -115,6 +115,9 @@ type JobSpec struct {
 	// request; see Settings.DriverHeadroom. A profile without memory means that it needs none.
 	ExecutorProfile Profile
 	ExecutorRequire map[string]string
+	// OwnSettings, if set, lets a schedule or a rerun apply the cluster's current defaults to a Spark driver. The
+	// leader then derives the properties, sizes, labels and queue again, so clear it if you edit those.
+	OwnSettings *OwnSettings
 }
 
 // Clone returns a deep copy.

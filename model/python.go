@@ -70,6 +70,14 @@ var (
 		`^# python 3\.\d+\n(\w[\w.-]*==\d[\w.!+]*\n|# commit \d+ [0-9a-f]{40,64}\n)*$`)
 )
 
+// Equal reports whether two environments, which may be nil, are the same.
+func (p *Python) Equal(other *Python) bool {
+	if p == nil || other == nil {
+		return p == other
+	}
+	return *p == *other
+}
+
 // HasVersionRange reports whether Version is a range.
 func (p *Python) HasVersionRange() bool { return pythonRange.MatchString(p.Version) }
 

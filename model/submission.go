@@ -6,6 +6,27 @@ import "fmt"
 // It is immutable.
 type EncodedSubmission []byte
 
+// OwnSettings is what the submitter of a Spark driver has chosen, before any defaults. It is immutable.
+type OwnSettings struct {
+	// Properties has no credentials. It also lacks SparkRequirementsProperty, which may be large.
+	Properties map[string]string
+	// Requirements is set if the requirements in JobSpec.Python, or their absence, are the submitter's choice.
+	Requirements bool
+	// Release and Scala select the installation that matches the submitter's own Spark. They may be empty.
+	Release, Scala string
+}
+
+func (o *OwnSettings) bytes() int {
+	if o == nil {
+		return 0
+	}
+	n := len(o.Release) + len(o.Scala)
+	for name, value := range o.Properties {
+		n += len(name) + len(value)
+	}
+	return n
+}
+
 // Repeatable reports whether the masters can start the job again from its spec. They cannot if a program outside
 // the cluster drives it, or if the program of a cluster-mode driver has registered it.
 func (s *JobSpec) Repeatable() bool { return s.Driver == "" && !s.Kind.HasDriver() }
@@ -22,9 +43,20 @@ func (s JobSpec) ValidateRepeatable() error {
 	return s.Validate()
 }
 
+// WithProgramOf returns s with the parts of another Spark driver that do not follow from Spark properties.
+func (s JobSpec) WithProgramOf(other JobSpec) JobSpec {
+	s.Name, s.Named, s.User = other.Name, other.Named, other.User
+	s.Command, s.Files, s.Artifacts = other.Command, other.Files, other.Artifacts
+	return s
+}
+
 // WithoutRunValues returns a copy without the values that Hearth may choose for each run: the due time, the Python
-// lock, the masters' addresses, and the size of Spark executors. It is for comparisons, and cannot be run.
+// lock, the masters' addresses, the size of Spark executors, and all that the cluster's defaults can change. It is for
+// comparisons, and cannot be run.
 func (s JobSpec) WithoutRunValues() JobSpec {
+	if s.OwnSettings != nil {
+		return JobSpec{OwnSettings: s.OwnSettings}.WithProgramOf(s)
+	}
 	s = s.Clone()
 	s.PythonLock, s.ScheduledTime = "", ""
 	s.RequireCapabilities()

@@ -64,10 +64,14 @@ func (s JobSpec) Validate() error {
 	if s.Profile.MinCores != 0 && !mayBeElastic {
 		bad("min_cores: supported only for the executors of kind %q, without min_executors", KindSpark)
 	}
+	if s.OwnSettings != nil && !s.SparkSubmit {
+		bad("own_settings: only a Spark driver has them")
+	}
 	if s.Spark != nil && s.Kind != KindSpark {
 		bad("spark: supported only for kind %q", KindSpark)
 	}
-	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + s.Spark.bytes() + s.bytes()
+	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert)
+	n += s.Spark.bytes() + s.OwnSettings.bytes() + s.bytes()
 	if n > MaxSpecBytes {
 		errs = append(errs, fmt.Errorf("%w: the spec is %d bytes including files; the limit is %d: "+
 			"use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))

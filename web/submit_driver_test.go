@@ -48,12 +48,14 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 	want.Profile.MemoryMiB, want.Profile.Overhead.BaseMiB = 2048+384, 384
 	want.ExecutorProfile = model.Profile{Cores: 1, MemoryMiB: 1024 + 384, Overhead: model.Overhead{BaseMiB: 384}, Resources: map[string]int{}}
 	want.ExecutorRequire = map[string]string{model.SparkLabelAny: model.SparkLabelValue}
-	properties := cmpopts.IgnoreFields(model.ProcessSpec{}, "SparkProperties")
+	want.OwnSettings = &model.OwnSettings{}
+	properties := cmpopts.IgnoreFields(model.JobSpec{}, "SparkProperties", "OwnSettings.Properties")
 	if diff := cmp.Diff(want, got, properties, cmpopts.IgnoreFields(model.Command{}, "Argv")); diff != "" {
 		t.Fatalf("Spark (-want +got):\n%s", diff)
 	}
 	wants(t, strings.Join(got.Command.Argv, " "), "./a.py x")
-	wants(t, string(sparkconf.Encode(got.SparkProperties)), "spark://m1:7077", "{{A}}")
+	wants(t, string(sparkconf.Encode(got.SparkProperties)), "spark://m1:7077", "{{A}}", "spark.executorEnv.A=1")
+	wants(t, string(sparkconf.Encode(got.OwnSettings.Properties)), "spark.driver.cores=2", "spark.hearth.driver.require=")
 	wants(t, header.Get("Hearth-Warning"), "spark.a")
 }
 

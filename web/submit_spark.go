@@ -25,7 +25,7 @@ func sparkSpecOf(
 	req := submit.Request{
 		Resource: app.GetResource(), MainClass: app.GetMainClass(), Args: app.GetArgs(),
 		Properties: sparkProperties(in), Env: in.GetEnv(), Files: files, User: anonymousUser,
-	}.WithDefaults(defaults)
+	}
 	if _, ok := in.GetFiles()[req.Resource]; ok {
 		req.Resource = "./" + req.Resource
 	}
@@ -35,11 +35,10 @@ func sparkSpecOf(
 			addrs = append(addrs, m.SparkAddr)
 		}
 	}
-	spec, err := req.Spec(addrs)
+	spec, err := req.WithEnvForExecutors().WithDefaults(defaults).Spec(addrs)
 	if err != nil {
 		return spec, "", err
 	}
-	maps.Copy(spec.Require, in.GetRequire())
 	spec.EnforceMemory = in.GetEnforceMemory() // for Validate to reject
 	return spec, req.Warning(), spec.Validate()
 }
@@ -70,6 +69,10 @@ func sparkProperties(in *apiv1.SubmitRequest) map[string]string {
 	}
 	for name, amount := range in.GetResources() {
 		props["spark.driver.resource."+name+".amount"] = strconv.Itoa(int(amount))
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.GetRequire())) {
+		labels := props[submit.RequireProperty] + "," + name + "=" + in.GetRequire()[name]
+		props[submit.RequireProperty] = strings.TrimPrefix(labels, ",")
 	}
 	if in.GetSupervise() {
 		props["spark.driver.supervise"] = "true"

@@ -897,6 +897,7 @@ func SpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.SparkSubmit = (*source).SparkSubmit
 		modelJobSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
 		modelJobSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
+		modelJobSpec.OwnSettings = pReplogv1OwnSettingsToPModelOwnSettings((*source).OwnSettings)
 	}
 	return modelJobSpec
 }
@@ -926,6 +927,7 @@ func SpecToProto(source model.JobSpec) *v1.JobSpec {
 	replogv1JobSpec.SparkSubmit = source.SparkSubmit
 	replogv1JobSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)
 	replogv1JobSpec.ExecutorRequire = encodeLabels(source.ExecutorRequire)
+	replogv1JobSpec.OwnSettings = pModelOwnSettingsToPReplogv1OwnSettings(source.OwnSettings)
 	return &replogv1JobSpec
 }
 
@@ -1482,6 +1484,19 @@ func pModelGangToPReplogv1Gang(source *model.Gang) *v1.Gang {
 	return pReplogv1Gang
 }
 
+func pModelOwnSettingsToPReplogv1OwnSettings(source *model.OwnSettings) *v1.OwnSettings {
+	var pReplogv1OwnSettings *v1.OwnSettings
+	if source != nil {
+		var replogv1OwnSettings v1.OwnSettings
+		replogv1OwnSettings.Properties = encodeLabels((*source).Properties)
+		replogv1OwnSettings.Requirements = (*source).Requirements
+		replogv1OwnSettings.Release = (*source).Release
+		replogv1OwnSettings.Scala = (*source).Scala
+		pReplogv1OwnSettings = &replogv1OwnSettings
+	}
+	return pReplogv1OwnSettings
+}
+
 func pModelPythonToPReplogv1Python(source *model.Python) *v1.Python {
 	var pReplogv1Python *v1.Python
 	if source != nil {
@@ -1797,6 +1812,19 @@ func pReplogv1NoticeToModelNotice(source *v1.Notice) model.Notice {
 		modelNotice.Tick = (*source).Tick
 	}
 	return modelNotice
+}
+
+func pReplogv1OwnSettingsToPModelOwnSettings(source *v1.OwnSettings) *model.OwnSettings {
+	var pModelOwnSettings *model.OwnSettings
+	if source != nil {
+		var modelOwnSettings model.OwnSettings
+		modelOwnSettings.Properties = decodeLabels((*source).Properties)
+		modelOwnSettings.Requirements = (*source).Requirements
+		modelOwnSettings.Release = (*source).Release
+		modelOwnSettings.Scala = (*source).Scala
+		pModelOwnSettings = &modelOwnSettings
+	}
+	return pModelOwnSettings
 }
 
 func pReplogv1ProcessCommandToModelCommand(source *v1.ProcessCommand) model.Command {

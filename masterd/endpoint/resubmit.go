@@ -18,8 +18,8 @@ type Resubmitter struct {
 	Uploads Uploads
 }
 
-// Prepare adapts a valid submission, in place, to the current cluster: a Spark driver gets the masters' current
-// addresses, and the executor size is chosen again unless the owner has set it. Prepare then blocks until a majority
+// Prepare adapts a valid submission, in place, to the current cluster: a Spark driver gets the current defaults and
+// masters, and the executor size is chosen again unless the owner has set it. Prepare then blocks until a majority
 // of the masters has the owner's uploaded files. sizing is as in api.SubmitJobResponse.
 //
 // An error that wraps model.ErrNotFound names the missing files. One that wraps model.ErrInvalid or
@@ -41,7 +41,9 @@ func adapt(siteOf siteFunc, v *fsm.View, key model.JobKey, s *model.JobSpec) (si
 	if !s.SparkSubmit {
 		return "", nil
 	}
-	submit.Refresh(s, sparkAddrs(v), SparkWorkers(v))
+	if err := submit.Refresh(s, v.Settings().SparkDefaults, sparkAddrs(v), SparkWorkers(v)); err != nil {
+		return "", err
+	}
 	return sizeExecutorsOn(siteOf, v, s, cmp.Or(key.Owner, s.User))
 }
 

@@ -35,6 +35,9 @@ type obstacleCache struct {
 type knownObstacles struct {
 	submitIndex uint64
 	texts       []string
+	// queue and secrets are those of the next run, under the current defaults.
+	queue   string
+	secrets map[string]string
 }
 
 // scheduleChecker says what would keep the runs of schedules from starting. It is not safe for concurrent use.
@@ -81,8 +84,9 @@ func (c scheduleChecker) problemsFor(who api.Reader, j *model.NamedJob) []string
 
 // problems says why a schedule's job would be refused or would wait for ever. It looks for files on this master only.
 func (c scheduleChecker) problems(j *model.NamedJob) []string {
-	s := c.v.Outline(j)
-	problems := c.v.Refusals(j.Key, *s)
+	s, known := *c.v.Outline(j), c.obstacles(j)
+	s.Queue, s.Secrets = known.queue, known.secrets
+	problems := c.v.Refusals(j.Key, s)
 	var missing []string
 	for _, a := range s.Artifacts {
 		if a.Uploaded() && !c.hasUpload(model.Upload{Owner: j.Key.QualifiedOwner(), SHA256: a.SHA256}) {
@@ -92,33 +96,40 @@ func (c scheduleChecker) problems(j *model.NamedJob) []string {
 	if len(missing) > 0 {
 		problems = append(problems, "uploaded files are missing: "+listFiles(missing)+"; submit the schedule again")
 	}
-	return append(problems, c.obstacles(j)...)
+	return append(problems, known.texts...)
 }
 
 // obstacles says why a schedule's job would wait even on an idle cluster. The caller must not modify the result.
-func (c scheduleChecker) obstacles(j *model.NamedJob) []string {
+func (c scheduleChecker) obstacles(j *model.NamedJob) knownObstacles {
 	cached, _ := c.cache.found.Load(j.Key)
 	known, ok := cached.(knownObstacles)
 	if !ok || known.submitIndex != j.Schedule.SubmitIndex {
-		known = knownObstacles{j.Schedule.SubmitIndex, c.findObstacles(j)}
+		known = c.findObstacles(j)
 		c.cache.found.Store(j.Key, known)
 	}
-	return known.texts
+	return known
 }
 
-func (c scheduleChecker) findObstacles(j *model.NamedJob) []string {
+func (c scheduleChecker) findObstacles(j *model.NamedJob) knownObstacles {
 	s, err := codec.DecodeSubmission(j.Schedule.Submission)
 	if err == nil {
 		_, err = adapt(idleSite, c.v, j.Key, &s)
 	}
+	known := knownObstacles{submitIndex: j.Schedule.SubmitIndex, queue: s.Queue, secrets: s.Secrets}
 	if err != nil {
-		return []string{err.Error()}
+		known.texts = []string{err.Error()}
+	} else {
+		known.texts = c.placementObstacles(j.Key.Owner, s)
 	}
+	return known
+}
+
+func (c scheduleChecker) placementObstacles(owner string, s model.JobSpec) []string {
 	if !s.IsDriver() {
-		return c.explainer().AppObstacles(j.Key.Owner, s)
+		return c.explainer().AppObstacles(owner, s)
 	}
 	// A property that is missing or invalid sets no limit.
 	coresMax, _ := strconv.Atoi(s.SparkProperties[sizing.CoresMaxProperty])
 	minExecutors, _ := strconv.Atoi(s.SparkProperties[sizing.GangProperty])
-	return c.explainer().DriverObstacles(j.Key.Owner, s, coresMax, minExecutors)
+	return c.explainer().DriverObstacles(owner, s, coresMax, minExecutors)
 }

@@ -85,7 +85,7 @@ func (s *ScheduleService) SetSchedule(
 	if j, ok := v.NamedJob(key); ok && j.Schedule != nil {
 		resp.Schedule = s.Views.scheduleView(readerOf(ctx), j, model.MaxRuns)
 		// The other problems would have failed the submission.
-		resp.Schedule.Problems = append(resp.Schedule.Problems, s.Views.checker(v).obstacles(j)...)
+		resp.Schedule.Problems = append(resp.Schedule.Problems, s.Views.checker(v).obstacles(j).texts...)
 	}
 	resp.ActiveRuns = activeRuns(v, key)
 	return resp, nil

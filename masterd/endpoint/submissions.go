@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/spark/submit"
 )
 
 // SubmissionService reruns jobs, and shows their owners what they have submitted.
@@ -86,7 +87,14 @@ func (vs *Views) scheduleSubmission(v *fsm.View, who api.Reader, ref api.Schedul
 	if err != nil {
 		return model.JobSpec{}, err
 	}
-	read := func() (model.JobSpec, error) { return codec.DecodeSubmission(j.Schedule.Submission) }
+	read := func() (model.JobSpec, error) {
+		s, err := codec.DecodeSubmission(j.Schedule.Submission)
+		if err == nil {
+			// It shows what the next run gets. An error is among the schedule's problems.
+			_ = submit.Refresh(&s, v.Settings().SparkDefaults, nil, SparkWorkers(v))
+		}
+		return s, err
+	}
 	return vs.readSubmission(who, api.Ownership{User: j.Key.Owner}, "schedule "+j.Key.Owner+"/"+ref.Name, read)
 }
 
@@ -118,6 +126,7 @@ func masked(s model.JobSpec) model.JobSpec {
 	s = s.Clone()
 	v := api.SubmissionViewOf(s)
 	s.Command.Argv, s.Command.Env, s.SparkProperties = v.Command, v.Env, v.SparkProperties
+	s.OwnSettings = nil
 	for i := range s.Files {
 		s.Files[i].Data = nil
 	}

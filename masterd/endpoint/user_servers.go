@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // UserServerService starts and lists the drivers that Hearth runs for a user.
@@ -61,8 +62,7 @@ func (s *UserServerService) StartConnectServer(
 		maps.Copy(props, saved.Properties)
 	}
 	maps.Copy(props, req.Properties)
-	maps.DeleteFunc(props, func(_, value string) bool { return value == "" })
-	spec, err := s.ConnectSpec(call.Principal, props)
+	spec, err := s.specWithoutEmptyValues(call.Principal, props)
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}
@@ -86,6 +86,23 @@ func (s *UserServerService) StartConnectServer(
 		sizing = ""
 	}
 	return api.SubmitJobResponse{Job: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
+}
+
+// specWithoutEmptyValues returns a user's server. It deletes the empty values from props, so that the defaults apply
+// again, except for those that clear a default list.
+func (s *UserServerService) specWithoutEmptyValues(user string, props map[string]string) (model.JobSpec, error) {
+	given := maps.Clone(props)
+	maps.DeleteFunc(props, func(_, value string) bool { return value == "" })
+	inheriting, err := s.ConnectSpec(user, props)
+	if err != nil {
+		return model.JobSpec{}, err
+	}
+	for name, value := range given {
+		if value == "" && sparkconf.IsList(name) && inheriting.SparkProperties[name] != "" {
+			props[name] = ""
+		}
+	}
+	return s.ConnectSpec(user, props)
 }
 
 // mustReplace reports whether a user's server, if there is one, has other properties than wanted. saved may be nil.

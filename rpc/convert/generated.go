@@ -1086,6 +1086,7 @@ func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.SparkSubmit = (*source).SparkSubmit
 		modelJobSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
 		modelJobSpec.ExecutorRequire = (*source).ExecutorRequire
+		modelJobSpec.OwnSettings = pClusterv1OwnSettingsToPModelOwnSettings((*source).OwnSettings)
 	}
 	return modelJobSpec
 }
@@ -1115,6 +1116,7 @@ func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
 	clusterv1JobSpec.SparkSubmit = source.SparkSubmit
 	clusterv1JobSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
 	clusterv1JobSpec.ExecutorRequire = source.ExecutorRequire
+	clusterv1JobSpec.OwnSettings = pModelOwnSettingsToPClusterv1OwnSettings(source.OwnSettings)
 	return &clusterv1JobSpec
 }
 
@@ -3862,6 +3864,19 @@ func pClusterv1OverheadToModelOverhead(source *v1.Overhead) model.Overhead {
 	return modelOverhead
 }
 
+func pClusterv1OwnSettingsToPModelOwnSettings(source *v1.OwnSettings) *model.OwnSettings {
+	var pModelOwnSettings *model.OwnSettings
+	if source != nil {
+		var modelOwnSettings model.OwnSettings
+		modelOwnSettings.Properties = (*source).Properties
+		modelOwnSettings.Requirements = (*source).Requirements
+		modelOwnSettings.Release = (*source).Release
+		modelOwnSettings.Scala = (*source).Scala
+		pModelOwnSettings = &modelOwnSettings
+	}
+	return pModelOwnSettings
+}
+
 func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.ProcessSpec {
 	var modelProcessSpec model.ProcessSpec
 	if source != nil {
@@ -4137,6 +4152,19 @@ func pClusterv1WhyHolderToApiWhyHolder(source *v1.WhyHolder) api.WhyHolder {
 		apiWhyHolder.Percent = decodeInt((*source).Percent)
 	}
 	return apiWhyHolder
+}
+
+func pModelOwnSettingsToPClusterv1OwnSettings(source *model.OwnSettings) *v1.OwnSettings {
+	var pClusterv1OwnSettings *v1.OwnSettings
+	if source != nil {
+		var clusterv1OwnSettings v1.OwnSettings
+		clusterv1OwnSettings.Properties = (*source).Properties
+		clusterv1OwnSettings.Requirements = (*source).Requirements
+		clusterv1OwnSettings.Release = (*source).Release
+		clusterv1OwnSettings.Scala = (*source).Scala
+		pClusterv1OwnSettings = &clusterv1OwnSettings
+	}
+	return pClusterv1OwnSettings
 }
 
 func pModelPythonToPClusterv1Python(source *model.Python) *v1.Python {

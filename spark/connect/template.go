@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -86,8 +87,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if t.Version != "" {
 		props[submit.VersionProperty] = t.Version
 	}
-	maps.Copy(props, own)
-	if err := checkProperties(props); err != nil {
+	if err := checkProperties(sparkconf.Merge(props, own)); err != nil {
 		return model.JobSpec{}, err
 	}
 	all := t.defaultProperties(site.Settings.Policy)
@@ -96,7 +96,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if version := all[submit.VersionProperty]; version == "" || release.Compare(version, oldestSeries) < 0 {
 		all[submit.VersionProperty] = usualSeries(site.Workers)
 	}
-	maps.Copy(all, props)
+	all = sparkconf.Merge(all, props, own)
 	version := all[submit.VersionProperty]
 	switch {
 	case version == "":

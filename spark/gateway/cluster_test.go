@@ -198,3 +198,16 @@ func TestSubmitDriver_TakesClusterDefaults(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestSubmitDriver_ReplacesTheDefaultsOfAnOldFile(t *testing.T) {
+	var f fakeDrivers
+	s, props := f.service(), map[string]string{"spark.submit.pyFiles": ""}
+	submit.MarkCopiedDefaults(props, submit.CopyDefaults(props, map[string]string{"spark.catalog": "old"}))
+	s.Defaults = func() map[string]string {
+		return map[string]string{"spark.catalog": "new", "spark.submit.pyFiles": "/site.py"}
+	}
+	_, _, err := s.Submit(t.Context(), "", "", submit.Request{Resource: "/etl.jar", Properties: props})
+	if got := f.spec.SparkProperties; err != nil || got["spark.catalog"] != "new" || got["spark.submit.pyFiles"] != "/site.py" {
+		t.Errorf("got %v, %v; want the current defaults", got, err)
+	}
+}

@@ -31,10 +31,15 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	j := jvmSpec{heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, authenticates: node.SecretOf(o) != ""}
 	p := Process{Inputs: driverPaths(props, submit[1:])}
 	j.env, p.Warnings = driverEnv(o.Spec.Command.Env, paths)
+	reviseExecutorEnv(props, ParseEnv(o.Spec.Command.Env), j.env)
 	if o.Spec.Python != nil {
 		const python = sparkconf.PythonInPath
 		props[sparkconf.Python], props[sparkconf.DriverPython] = python, python
 		j.env["PYSPARK_PYTHON"], j.env["PYSPARK_DRIVER_PYTHON"] = python, python // for Spark Connect
+		// PySpark would give these to its Python workers, which would then leave the virtual environment.
+		for _, name := range []string{"PATH", "PYTHONHOME", "VIRTUAL_ENV"} {
+			delete(props, sparkconf.ExecutorEnvPrefix+name)
+		}
 	}
 	if o.Spec.TimeZone != "" {
 		in.applyTimeZone(o.Spec.TimeZone, j.env, props)
@@ -58,6 +63,26 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
 	p.Env, p.Files = j.env, append(files, jvm.Driver.Source(in.Version))
 	return p, nil
+}
+
+// reviseExecutorEnv handles the submitted variables that props repeat for the executors. It drops those that driverEnv
+// has not kept. It masks the others in the Spark UI and the event log, which more people can read than the submission.
+func reviseExecutorEnv(props map[string]string, submitted, kept Env) {
+	masked := map[string]string{}
+	for name, value := range submitted {
+		property := sparkconf.ExecutorEnvPrefix + name
+		if forExecutors, ok := props[property]; !ok || forExecutors != value {
+			continue
+		}
+		if _, ok := kept[name]; ok {
+			masked[property] = name
+		} else {
+			delete(props, property)
+		}
+	}
+	if len(masked) > 0 {
+		guard.RedactSecrets(props, masked)
+	}
 }
 
 // applyTimeZone gives a scheduled driver and its executors the schedule's zone in TZ, which the JVM, Spark SQL and
@@ -107,7 +132,7 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 		}
 		defaults.YieldTo(in.withSizeVariables(props, o), submitted)
 	}
-	maps.Copy(props, submitted)
+	props = sparkconf.Merge(props, submitted)
 
 	props["spark.submit.deployMode"] = "client" // for SparkSubmit; the application reads "cluster"
 	// Executors must have the driver's patch release, which a registration does not reveal.

@@ -279,3 +279,24 @@ func TestDriver_HasTheSchedulesZoneUnlessAnotherIsChosen(t *testing.T) {
 		}
 	}
 }
+
+func TestDriver_MergesTheWorkersLists(t *testing.T) {
+	_, written := driverOf(t, withDefaults(t, "spark.sql.extensions Site\n"), driverRequest(props{"spark.sql.extensions": "Job"}), Node{})
+	diff(t, "extensions", written["spark.sql.extensions"], "Site,Job")
+}
+
+func TestDriver_VariablesForExecutorsAreMaskedAndValid(t *testing.T) {
+	o := driverRequest(props{"spark.executorEnv.PIN": "1", "spark.executorEnv.SPARK_LOCAL_IP": "laptop"}, "PIN=1", "SPARK_LOCAL_IP=laptop")
+	_, written := driverOf(t, testInstallation(), o, Node{})
+	diff(t, "variables", []string{written["spark.executorEnv.PIN"], written["spark.executorEnv.SPARK_LOCAL_IP"]}, []string{"1", ""})
+	if pattern := written["spark.redaction.regex"]; !strings.Contains(pattern, `executorEnv\.PIN$`) {
+		t.Errorf("%q does not mask the variable", pattern)
+	}
+}
+
+func TestDriver_PathDoesNotTakeUDFsOutOfTheirEnvironment(t *testing.T) {
+	o := driverRequest(props{"spark.executorEnv.PATH": "/mine"}, "PATH=/mine")
+	o.Spec.Python = &model.Python{Requirements: "pandas"}
+	_, written := driverOf(t, testInstallation(), o, Node{})
+	diff(t, "PATH", written["spark.executorEnv.PATH"], "")
+}

@@ -1,40 +1,80 @@
 package submit
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
-// WithDefaults returns r with the cluster's defaults (model.Settings.SparkDefaults) beneath its properties.
+// WithDefaults returns r with the cluster's defaults (model.Settings.SparkDefaults) beneath its properties, as in
+// sparkconf.Merge. Spec then records the submitter's own settings for Refresh.
 func (r Request) WithDefaults(defaults map[string]string) Request {
-	props := map[string]string{}
-	maps.Copy(props, r.Properties)
-	for key, value := range defaults {
-		if !r.decides(key) {
-			props[key] = value
-		}
+	r.own = r.storableProperties()
+	hasOwnSpark := r.Version != "" || r.Scala != ""
+	if _, named := r.own[VersionProperty]; hasOwnSpark && !named {
+		r.own[VersionProperty] = "" // the submitter's Spark overrides the default
 	}
+	props := map[string]string{}
+	maps.Copy(props, r.Properties) // Spec and Warning must see the credentials too
+	maps.Copy(props, sparkconf.Merge(defaults, r.own))
 	r.Properties = props
 	return r
 }
 
-// decides reports whether the submitter has chosen a property's value. spark-submit fills in some by itself.
-func (r Request) decides(key string) bool {
-	value, set := r.Properties[key]
-	switch key {
-	case VersionProperty:
-		return set || r.Version != "" || r.Scala != ""
-	case "spark.jars":
-		addedBySpark := value == r.Resource && r.MainClass != submitClass
-		return set && !addedBySpark
-	case "spark.submit.pyFiles":
-		return value != ""
+// ownSettings returns nil unless r is from WithDefaults.
+func (r Request) ownSettings() *model.OwnSettings {
+	if r.own == nil {
+		return nil
 	}
-	return set
+	own := &model.OwnSettings{Properties: maps.Clone(r.own), Release: r.selected, Scala: r.Scala}
+	_, own.Requirements = own.Properties[model.SparkRequirementsProperty]
+	delete(own.Properties, model.SparkRequirementsProperty)
+	return own
+}
+
+// Refresh updates what a stored Spark driver has learned about the cluster: the defaults beneath its OwnSettings, the
+// masters' addresses, unless masters is empty, and the workers' shuffle service, if Hearth has chosen to use it.
+// Errors are those of Spec, and leave spec unchanged.
+func Refresh(spec *model.JobSpec, defaults map[string]string, masters []string, workers release.Workers) error {
+	usesShuffleService := spec.SparkProperties[shuffleRequireProperty] != ""
+	if spec.OwnSettings != nil {
+		fresh, err := withCurrentDefaults(*spec, defaults)
+		if err != nil {
+			return fmt.Errorf("%w (with the cluster's current defaults, which `hearth settings get` shows)", err)
+		}
+		*spec = fresh
+	}
+	r := Request{Properties: maps.Clone(spec.SparkProperties)}
+	if len(masters) > 0 && strings.HasPrefix(r.Properties["spark.master"], "spark://") {
+		r.Properties["spark.master"] = "spark://" + strings.Join(masters, ",")
+	}
+	if usesShuffleService {
+		r = r.WithShuffleService(workers)
+	}
+	spec.SparkProperties = r.Properties
+	return nil
+}
+
+// withCurrentDefaults derives a spec from its OwnSettings again.
+func withCurrentDefaults(old model.JobSpec, defaults map[string]string) (model.JobSpec, error) {
+	own := old.OwnSettings
+	r := Request{Resource: NoResource, Scala: own.Scala, selected: own.Release}
+	r.Properties = sparkconf.Merge(defaults, own.Properties)
+	if own.Requirements {
+		r.Properties[model.SparkRequirementsProperty] = cmp.Or(old.Python, &model.Python{}).Requirements
+	}
+	fresh, err := r.Spec([]string{strings.TrimPrefix(old.SparkProperties["spark.master"], "spark://")})
+	fresh.OwnSettings, fresh.ScheduledTime, fresh.TimeZone = own, old.ScheduledTime, old.TimeZone
+	if fresh.Python.Equal(old.Python) {
+		fresh.PythonLock = old.PythonLock
+	}
+	return fresh.WithProgramOf(old), err
 }
 
 // ManagedProperty reports whether a property says how one driver is started or reached.

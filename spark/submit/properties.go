@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // credentialNames matches the properties and variables that hold credentials for Spark's or
@@ -33,14 +34,22 @@ func IsCredential(key, value string) bool {
 	return !onlyNamesVariable
 }
 
-// driverProperties returns the properties that are valid on a worker and safe to store.
+// driverProperties returns the storableProperties that the driver reads.
 func (r Request) driverProperties() map[string]string {
+	props := r.storableProperties()
+	delete(props, VersionProperty) // the worker sets the exact release that the driver runs
+	// Executors inherit the driver's Python environment.
+	delete(props, model.SparkRequirementsProperty)
+	delete(props, model.SparkPythonProperty)
+	return props
+}
+
+// storableProperties returns the properties that are valid on a worker and safe to store.
+func (r Request) storableProperties() map[string]string {
 	props := make(map[string]string, len(r.Properties))
 	for key, value := range r.Properties {
 		switch key {
 		case "spark.driver.host", "spark.launcher.port", "spark.launcher.secret": // describe the submitter
-		case VersionProperty: // the worker sets the exact release that the driver runs
-		case model.SparkRequirementsProperty, model.SparkPythonProperty: // executors inherit the driver's environment
 		case "spark.jars": // spark-submit adds the application's jar again
 			jars := slices.DeleteFunc(strings.Split(value, ","), func(jar string) bool {
 				return jar == r.Resource && r.MainClass != submitClass
@@ -67,6 +76,29 @@ func (r Request) driverEnv() []string {
 		}
 	}
 	return env
+}
+
+// WithEnvForExecutors returns r with its variables also as properties for the executors, which then override the
+// cluster's defaults but not r's own properties. Call it only if the submitter has named each variable.
+func (r Request) WithEnvForExecutors() Request {
+	props := map[string]string{}
+	for _, entry := range r.driverEnv() {
+		name, value, _ := strings.Cut(entry, "=")
+		if property := ExecutorEnvProperty(name); property != "" {
+			props[property] = value
+		}
+	}
+	r.Properties = sparkconf.Merge(props, r.Properties)
+	return r
+}
+
+// ExecutorEnvProperty returns the property that passes one of the driver's variables on to the executors. It returns ""
+// for Hearth's variables, because a master reads the executors' copies as the application's settings.
+func ExecutorEnvProperty(name string) string {
+	if strings.HasPrefix(name, "HEARTH_") {
+		return ""
+	}
+	return sparkconf.ExecutorEnvPrefix + name
 }
 
 // filterProperty makes spark-submit 4.3 send only SPARK_ variables. That is its default.

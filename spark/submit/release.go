@@ -15,7 +15,7 @@ import (
 // release, or else the same series, or else the closest series of the same major version, or else any.
 // warning tells the submitter if the driver may run on another series, and is otherwise "".
 func (r Request) SelectSpark(workers release.Workers) (selected Request, warning string) {
-	require, err := config.ParseLabelList(requireProperty, r.Properties[requireProperty])
+	require, err := config.ParseLabelList(RequireProperty, r.Properties[RequireProperty])
 	if err != nil || r.property(VersionProperty, "") != "" {
 		return r, "" // Spec handles both
 	}

@@ -39,18 +39,19 @@ const (
 	NotifyProperty = "spark.hearth.driver.notify"
 	// QueueProperty names the queue of the driver and its executors.
 	QueueProperty = "spark.executorEnv.HEARTH_QUEUE"
-	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
-	requireProperty = "spark.hearth.driver.require"
+	// RequireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
+	RequireProperty = "spark.hearth.driver.require"
 	// TokenProperty is rejected with ErrTokenProperty.
 	TokenProperty = "spark.executorEnv.HEARTH_TOKEN" //nolint:gosec // the name of a property
-	// executorRequireProperty is like requireProperty for the executors.
+	// executorRequireProperty is like RequireProperty for the executors.
 	executorRequireProperty = "spark.executorEnv.HEARTH_REQUIRE"
 )
 
 const (
 	// submitClass is the main class with which REST clients run Python on Spark Standalone. The
 	// application's arguments are then those of spark-submit.
-	submitClass = "org.apache.spark.deploy.SparkSubmit"
+	submitClass     = "org.apache.spark.deploy.SparkSubmit"
+	pyFilesProperty = "spark.submit.pyFiles"
 	// NoResource makes spark-submit find the main class in spark.jars or on the class path.
 	NoResource = "spark-internal"
 )
@@ -83,7 +84,8 @@ type Request struct {
 	// Version is the release or series of the submitter's Spark, and Scala its Scala version, if they
 	// are known. Version is a preference for SelectSpark. VersionProperty overrides both.
 	Version, Scala string
-	selected       string // the release or series that SelectSpark chose
+	selected       string            // the release or series that SelectSpark chose
+	own            map[string]string // the properties before WithDefaults
 }
 
 // OwnSecret returns the unverified Spark secret in the properties, or "" unless it is one that
@@ -114,6 +116,7 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 		Queue:       r.property(QueueProperty, ""),
 		Kind:        model.KindDriver,
 		SparkSubmit: true,
+		OwnSettings: r.ownSettings(),
 	}
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
@@ -134,19 +137,6 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 		spec.ExecutorRequire[model.CapabilityPython] = model.CapabilityValue
 	}
 	return spec, spec.Validate()
-}
-
-// Refresh updates what a stored Spark driver has learned about the cluster: the masters' addresses, unless masters is
-// empty, and the workers' shuffle service, if Hearth has chosen to use it.
-func Refresh(spec *model.JobSpec, masters []string, workers release.Workers) {
-	r := Request{Properties: maps.Clone(spec.SparkProperties)}
-	if len(masters) > 0 && strings.HasPrefix(r.Properties["spark.master"], "spark://") {
-		r.Properties["spark.master"] = "spark://" + strings.Join(masters, ",")
-	}
-	if r.Properties[shuffleRequireProperty] != "" {
-		r = r.WithShuffleService(workers)
-	}
-	spec.SparkProperties = r.Properties
 }
 
 func (r Request) argv() ([]string, error) {
@@ -223,7 +213,7 @@ func (r Request) readSize(spec *model.JobSpec) error {
 func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty, RetriesProperty,
-		RetryDelayProperty, requireProperty, jvm.StreamingShuffleProperty,
+		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty,
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		switch {
@@ -333,7 +323,7 @@ func (r Request) property(key, fallback string) string {
 var versionPattern = regexp.MustCompile(`^\d+\.\d+(\.[\w.+-]+)?$`)
 
 func (r Request) readLabels(spec *model.JobSpec) (err error) {
-	spec.Require, err = config.ParseLabelList(requireProperty, r.Properties[requireProperty])
+	spec.Require, err = config.ParseLabelList(RequireProperty, r.Properties[RequireProperty])
 	if err != nil {
 		return err
 	}

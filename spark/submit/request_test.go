@@ -216,7 +216,7 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 		`HEARTH_SPARK_VERSION="new"`:       jar(VersionProperty + "=new"),
 		`driver.disconnect="once"`:         jar(DisconnectProperty + "=once"),
 		`unknown property "spark.hearth.x`: jar("spark.hearth.x=1"),
-		`driver.require "ssd"`:             jar(requireProperty + "=ssd"),
+		`driver.require "ssd"`:             jar(RequireProperty + "=ssd"),
 		"spark.authenticate.secret is set": jar("spark.driver.extraJavaOptions=-Dspark.authenticate.secret=x"),
 		"extraJavaOptions: a quote":        jar(`spark.driver.extraJavaOptions=-Da="b`),
 		"set spark.driver.memory":          jar("spark.driver.extraJavaOptions=-Xmx16g"),

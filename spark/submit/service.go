@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"time"
 
@@ -86,6 +87,12 @@ func (s Service) Submit(
 ) (id, message string, err error) {
 	sent, workers := r, s.Workers()
 	var size string
+	r.Properties = maps.Clone(r.Properties)
+	RemoveCopiedDefaults(r.Properties)
+	// spark-submit always sends this list, so an empty one does not mean that the user has cleared it.
+	if r.Properties[pyFilesProperty] == "" {
+		delete(r.Properties, pyFilesProperty)
+	}
 	r, otherSpark := r.WithDefaults(s.Defaults()).SelectSpark(workers)
 	err = s.call(ctx, token, model.PrintableName(r.User), func(ctx context.Context, c Cluster) error {
 		spec, err := r.Spec(s.Masters())

@@ -110,7 +110,9 @@ func TestRefresh_ChangesOnlyRunValues(t *testing.T) {
 	if diff := cmp.Diff(want, spec.WithoutRunValues()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	Refresh(&spec, []string{"m1:7077", "m2:7077"}, nil)
+	if err := Refresh(&spec, nil, []string{"m1:7077", "m2:7077"}, nil); err != nil {
+		t.Fatal(err)
+	}
 	if got := spec.SparkProperties; got["spark.master"] != "spark://m1:7077,m2:7077" || got[shuffleProperty] != "" {
 		t.Errorf("got %v, want the current masters, and no shuffle service where no worker has it", got)
 	}

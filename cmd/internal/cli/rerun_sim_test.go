@@ -161,7 +161,35 @@ func TestSimRerun_WarnsIfTheScheduleHasChanged(t *testing.T) {
 		submit("v2")
 		for range 2 { // the second repeats a job that is newer than the change
 			run("rerun --detach nightly", "runs the old code", "hearth schedule run nightly",
-				`--env HEARTH_SCHEDULED_TIME=[\dT:+-]+ --env TZ=Europe/Berlin -c spark.executorEnv.TZ=Europe/Berlin$`)
+				`--env HEARTH_SCHEDULED_TIME=[\dT:+-]+ --env TZ=Europe/Berlin$`)
 		}
+	})
+}
+
+func TestSimDefaults_EachRunGetsTheCurrentOnes(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		s := startSparkMaster(t, c)
+		run := func(line string, patterns ...string) {
+			t.Helper()
+			id := s.match(line, 0)
+			s.match("job show --submission "+id, 0, append(patterns, "spark.mine=own", "spark.executorEnv.STAGE=prod")...)
+			s.match("kill --wait "+id, 0)
+		}
+		s.match("settings set spark.catalog=old spark.mine=own spark.jars.packages=org:iceberg:1 spark.executorEnv.STAGE=test", 0)
+		const job = " --packages org:pg:1 -c spark.mine=own --env STAGE=prod file:/app.py"
+		run("spark submit --detach --name etl"+job, "spark.catalog=old", "packages=org:pg:1,org:iceberg:1\n")
+		s.match("spark submit --name nightly --schedule @yearly"+job, 0)
+
+		s.match("settings set spark.catalog=new spark.mine=other spark.jars.packages=org:iceberg:2 spark.driver.cores=2", 0)
+		current := []string{"spark.catalog=new", "packages=org:pg:1,org:iceberg:2\n", `cores +2\n`}
+		s.match("schedule show --submission nightly", 0, current...)
+		run("schedule run --detach nightly", current...)
+		run("rerun --detach etl", current...)
+		run("spark submit --detach --packages= -c spark.mine=own -e STAGE=prod file:/app.py", "packages=\n")
+
+		s.match("settings set spark.executorEnv.HEARTH_SECRETS=KEY=s3", 0)
+		s.match("schedule show nightly", 0, "hearth secret set s3")
+		s.match("spark submit --detach"+job, cmdutil.ExitUsage, "the cluster's defaults need the secret")
+		run("spark submit --detach --secret=" + job)
 	})
 }

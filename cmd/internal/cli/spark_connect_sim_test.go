@@ -47,6 +47,14 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		wantServer(2048, "spark.b=2", "spark.driver.memory=2g")
 		s.want("spark connect start -c spark.b=3", cmdutil.ExitOK)
 		wantServer(2048, "spark.b=3", "spark.driver.memory=2g")
+		s.want("settings set spark.jars.packages=org:iceberg:1", cmdutil.ExitOK)
+		for own, want := range map[string]string{"org:pg:1": "org:pg:1,org:iceberg:1", "": ""} {
+			s.want("spark connect restart --packages="+own, cmdutil.ExitOK)
+			d, _ := c.View().Job(runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Driver)
+			if got := d.Spec.SparkProperties["spark.jars.packages"]; got != want {
+				t.Errorf("with --packages=%s, got %q, want %q", own, got, want)
+			}
+		}
 		s.want("spark connect restart --reset", cmdutil.ExitOK)
 		wantServer(1024)
 

@@ -10,11 +10,12 @@
 package apiv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -43,8 +44,7 @@ type SubmitRequest struct {
 	// allows, or 1.
 	Executors *int32 `protobuf:"varint,6,opt,name=executors,proto3,oneof" json:"executors,omitempty"`
 	// Run again up to this many times after a failure. A batch job counts for each index, and the default
-	// is 3 for an array and otherwise 0. A service has no limit by default. In cluster mode, a value above 0
-	// implies supervise.
+	// is 3 for an array and otherwise 0. A service has no limit by default.
 	Retries *int32 `protobuf:"varint,7,opt,name=retries,proto3,oneof" json:"retries,omitempty"`
 	// Cores per executor. Default: 1.
 	Cores *int32 `protobuf:"varint,8,opt,name=cores,proto3,oneof" json:"cores,omitempty"`
@@ -56,7 +56,7 @@ type SubmitRequest struct {
 	MaxCores *int32 `protobuf:"varint,11,opt,name=max_cores,json=maxCores,proto3,oneof" json:"max_cores,omitempty"`
 	// Minimum number of executors to start together (gang scheduling).
 	MinExecutors *int32 `protobuf:"varint,12,opt,name=min_executors,json=minExecutors,proto3,oneof" json:"min_executors,omitempty"`
-	// Environment variables.
+	// Environment variables. Both the driver and the executors of a Spark application get them.
 	Env map[string]string `protobuf:"bytes,13,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Absolute working directory on the worker. Default: a new directory for each executor.
 	Chdir string `protobuf:"bytes,14,opt,name=chdir,proto3" json:"chdir,omitempty"`
@@ -95,7 +95,8 @@ type SubmitRequest struct {
 	// client or cluster. In cluster mode, the command runs once as a driver, which can start executors of
 	// its own. Default: cluster with spark, and otherwise client.
 	DeployMode string `protobuf:"bytes,32,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
-	// In cluster mode, restart the driver if it fails or its worker is lost, without a limit unless retries is set.
+	// In cluster mode, the job is meant to run for ever. Its driver restarts if it fails, without a limit unless
+	// retries is set, and if its worker is lost or drained.
 	Supervise     bool `protobuf:"varint,33,opt,name=supervise,proto3" json:"supervise,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2712,45 +2713,48 @@ func file_api_v1_api_proto_rawDescGZIP() []byte {
 	return file_api_v1_api_proto_rawDescData
 }
 
-var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
-var file_api_v1_api_proto_goTypes = []any{
-	(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
-	(*SparkApplication)(nil),       // 1: hearth.api.v1.SparkApplication
-	(*Driver)(nil),                 // 2: hearth.api.v1.Driver
-	(*JobRef)(nil),                 // 3: hearth.api.v1.JobRef
-	(*KillRequest)(nil),            // 4: hearth.api.v1.KillRequest
-	(*ListRequest)(nil),            // 5: hearth.api.v1.ListRequest
-	(*ListResponse)(nil),           // 6: hearth.api.v1.ListResponse
-	(*StatusResponse)(nil),         // 7: hearth.api.v1.StatusResponse
-	(*Explanation)(nil),            // 8: hearth.api.v1.Explanation
-	(*Wait)(nil),                   // 9: hearth.api.v1.Wait
-	(*Job)(nil),                    // 10: hearth.api.v1.Job
-	(*Executor)(nil),               // 11: hearth.api.v1.Executor
-	(*LogsRequest)(nil),            // 12: hearth.api.v1.LogsRequest
-	(*LogsResponse)(nil),           // 13: hearth.api.v1.LogsResponse
-	(*RerunRequest)(nil),           // 14: hearth.api.v1.RerunRequest
-	(*Submission)(nil),             // 15: hearth.api.v1.Submission
-	(*ListWebhooksRequest)(nil),    // 16: hearth.api.v1.ListWebhooksRequest
-	(*ListWebhooksResponse)(nil),   // 17: hearth.api.v1.ListWebhooksResponse
-	(*Webhook)(nil),                // 18: hearth.api.v1.Webhook
-	(*SetScheduleRequest)(nil),     // 19: hearth.api.v1.SetScheduleRequest
-	(*SetScheduleResponse)(nil),    // 20: hearth.api.v1.SetScheduleResponse
-	(*ListSchedulesRequest)(nil),   // 21: hearth.api.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),  // 22: hearth.api.v1.ListSchedulesResponse
-	(*ScheduleRef)(nil),            // 23: hearth.api.v1.ScheduleRef
-	(*RunScheduleRequest)(nil),     // 24: hearth.api.v1.RunScheduleRequest
-	(*ChangeScheduleResponse)(nil), // 25: hearth.api.v1.ChangeScheduleResponse
-	(*ScheduleStatusResponse)(nil), // 26: hearth.api.v1.ScheduleStatusResponse
-	(*Schedule)(nil),               // 27: hearth.api.v1.Schedule
-	(*Run)(nil),                    // 28: hearth.api.v1.Run
-	nil,                            // 29: hearth.api.v1.SubmitRequest.ResourcesEntry
-	nil,                            // 30: hearth.api.v1.SubmitRequest.EnvEntry
-	nil,                            // 31: hearth.api.v1.SubmitRequest.FilesEntry
-	nil,                            // 32: hearth.api.v1.SubmitRequest.RequireEntry
-	nil,                            // 33: hearth.api.v1.SubmitRequest.PreferEntry
-	nil,                            // 34: hearth.api.v1.SubmitRequest.SecretsEntry
-	nil,                            // 35: hearth.api.v1.SparkApplication.ConfEntry
-}
+var (
+	file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+	file_api_v1_api_proto_goTypes  = []any{
+		(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
+		(*SparkApplication)(nil),       // 1: hearth.api.v1.SparkApplication
+		(*Driver)(nil),                 // 2: hearth.api.v1.Driver
+		(*JobRef)(nil),                 // 3: hearth.api.v1.JobRef
+		(*KillRequest)(nil),            // 4: hearth.api.v1.KillRequest
+		(*ListRequest)(nil),            // 5: hearth.api.v1.ListRequest
+		(*ListResponse)(nil),           // 6: hearth.api.v1.ListResponse
+		(*StatusResponse)(nil),         // 7: hearth.api.v1.StatusResponse
+		(*Explanation)(nil),            // 8: hearth.api.v1.Explanation
+		(*Wait)(nil),                   // 9: hearth.api.v1.Wait
+		(*Job)(nil),                    // 10: hearth.api.v1.Job
+		(*Executor)(nil),               // 11: hearth.api.v1.Executor
+		(*LogsRequest)(nil),            // 12: hearth.api.v1.LogsRequest
+		(*LogsResponse)(nil),           // 13: hearth.api.v1.LogsResponse
+		(*RerunRequest)(nil),           // 14: hearth.api.v1.RerunRequest
+		(*Submission)(nil),             // 15: hearth.api.v1.Submission
+		(*ListWebhooksRequest)(nil),    // 16: hearth.api.v1.ListWebhooksRequest
+		(*ListWebhooksResponse)(nil),   // 17: hearth.api.v1.ListWebhooksResponse
+		(*Webhook)(nil),                // 18: hearth.api.v1.Webhook
+		(*SetScheduleRequest)(nil),     // 19: hearth.api.v1.SetScheduleRequest
+		(*SetScheduleResponse)(nil),    // 20: hearth.api.v1.SetScheduleResponse
+		(*ListSchedulesRequest)(nil),   // 21: hearth.api.v1.ListSchedulesRequest
+		(*ListSchedulesResponse)(nil),  // 22: hearth.api.v1.ListSchedulesResponse
+		(*ScheduleRef)(nil),            // 23: hearth.api.v1.ScheduleRef
+		(*RunScheduleRequest)(nil),     // 24: hearth.api.v1.RunScheduleRequest
+		(*ChangeScheduleResponse)(nil), // 25: hearth.api.v1.ChangeScheduleResponse
+		(*ScheduleStatusResponse)(nil), // 26: hearth.api.v1.ScheduleStatusResponse
+		(*Schedule)(nil),               // 27: hearth.api.v1.Schedule
+		(*Run)(nil),                    // 28: hearth.api.v1.Run
+		nil,                            // 29: hearth.api.v1.SubmitRequest.ResourcesEntry
+		nil,                            // 30: hearth.api.v1.SubmitRequest.EnvEntry
+		nil,                            // 31: hearth.api.v1.SubmitRequest.FilesEntry
+		nil,                            // 32: hearth.api.v1.SubmitRequest.RequireEntry
+		nil,                            // 33: hearth.api.v1.SubmitRequest.PreferEntry
+		nil,                            // 34: hearth.api.v1.SubmitRequest.SecretsEntry
+		nil,                            // 35: hearth.api.v1.SparkApplication.ConfEntry
+	}
+)
+
 var file_api_v1_api_proto_depIdxs = []int32{
 	29, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
 	30, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry

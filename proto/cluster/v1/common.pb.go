@@ -10,11 +10,12 @@
 package clusterv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1076,6 +1077,7 @@ type JobSpec struct {
 	SparkSubmit     bool              `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
 	ExecutorProfile *Profile          `protobuf:"bytes,42,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
 	ExecutorRequire map[string]string `protobuf:"bytes,43,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	OwnSettings     *OwnSettings      `protobuf:"bytes,44,opt,name=own_settings,json=ownSettings,proto3" json:"own_settings,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1271,6 +1273,82 @@ func (x *JobSpec) GetExecutorRequire() map[string]string {
 	return nil
 }
 
+func (x *JobSpec) GetOwnSettings() *OwnSettings {
+	if x != nil {
+		return x.OwnSettings
+	}
+	return nil
+}
+
+// model.OwnSettings documents the fields.
+type OwnSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Properties    map[string]string      `protobuf:"bytes,1,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Requirements  bool                   `protobuf:"varint,2,opt,name=requirements,proto3" json:"requirements,omitempty"`
+	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
+	Scala         string                 `protobuf:"bytes,4,opt,name=scala,proto3" json:"scala,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnSettings) Reset() {
+	*x = OwnSettings{}
+	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnSettings) ProtoMessage() {}
+
+func (x *OwnSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnSettings.ProtoReflect.Descriptor instead.
+func (*OwnSettings) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *OwnSettings) GetProperties() map[string]string {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+func (x *OwnSettings) GetRequirements() bool {
+	if x != nil {
+		return x.Requirements
+	}
+	return false
+}
+
+func (x *OwnSettings) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *OwnSettings) GetScala() string {
+	if x != nil {
+		return x.Scala
+	}
+	return ""
+}
+
 // model.SparkSpec documents the fields.
 type SparkSpec struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1295,7 +1373,7 @@ type SparkSpec struct {
 
 func (x *SparkSpec) Reset() {
 	*x = SparkSpec{}
-	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1307,7 +1385,7 @@ func (x *SparkSpec) String() string {
 func (*SparkSpec) ProtoMessage() {}
 
 func (x *SparkSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1320,7 +1398,7 @@ func (x *SparkSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSpec.ProtoReflect.Descriptor instead.
 func (*SparkSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SparkSpec) GetMainClass() string {
@@ -1445,7 +1523,7 @@ type JobSpecView struct {
 
 func (x *JobSpecView) Reset() {
 	*x = JobSpecView{}
-	mi := &file_cluster_v1_common_proto_msgTypes[15]
+	mi := &file_cluster_v1_common_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1535,7 @@ func (x *JobSpecView) String() string {
 func (*JobSpecView) ProtoMessage() {}
 
 func (x *JobSpecView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[15]
+	mi := &file_cluster_v1_common_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1548,7 @@ func (x *JobSpecView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpecView.ProtoReflect.Descriptor instead.
 func (*JobSpecView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JobSpecView) GetProcessView() *ProcessView {
@@ -1545,7 +1623,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_cluster_v1_common_proto_msgTypes[16]
+	mi := &file_cluster_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1635,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[16]
+	mi := &file_cluster_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1648,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -1613,7 +1691,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_cluster_v1_common_proto_msgTypes[17]
+	mi := &file_cluster_v1_common_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1703,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[17]
+	mi := &file_cluster_v1_common_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1716,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LogRequest) GetRef() *ExecutorRef {
@@ -1683,7 +1761,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_cluster_v1_common_proto_msgTypes[18]
+	mi := &file_cluster_v1_common_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1773,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[18]
+	mi := &file_cluster_v1_common_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1786,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LogChunk) GetOffset() int64 {
@@ -1751,7 +1829,7 @@ type DrainTerms struct {
 
 func (x *DrainTerms) Reset() {
 	*x = DrainTerms{}
-	mi := &file_cluster_v1_common_proto_msgTypes[19]
+	mi := &file_cluster_v1_common_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1841,7 @@ func (x *DrainTerms) String() string {
 func (*DrainTerms) ProtoMessage() {}
 
 func (x *DrainTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[19]
+	mi := &file_cluster_v1_common_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1854,7 @@ func (x *DrainTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainTerms.ProtoReflect.Descriptor instead.
 func (*DrainTerms) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DrainTerms) GetDeadlineMs() int64 {
@@ -1813,7 +1891,7 @@ type PageRequest struct {
 
 func (x *PageRequest) Reset() {
 	*x = PageRequest{}
-	mi := &file_cluster_v1_common_proto_msgTypes[20]
+	mi := &file_cluster_v1_common_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1903,7 @@ func (x *PageRequest) String() string {
 func (*PageRequest) ProtoMessage() {}
 
 func (x *PageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[20]
+	mi := &file_cluster_v1_common_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1916,7 @@ func (x *PageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PageRequest.ProtoReflect.Descriptor instead.
 func (*PageRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PageRequest) GetPageSize() int64 {
@@ -1954,7 +2032,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
-	"\b_retries\"\xff\a\n" +
+	"\b_retries\"\xc2\b\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1981,11 +2059,22 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
 	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12E\n" +
 	"\x10executor_profile\x18* \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x0fexecutorProfile\x12Z\n" +
-	"\x10executor_require\x18+ \x03(\v2/.hearth.cluster.v1.JobSpec.ExecutorRequireEntryR\x0fexecutorRequire\x1a9\n" +
+	"\x10executor_require\x18+ \x03(\v2/.hearth.cluster.v1.JobSpec.ExecutorRequireEntryR\x0fexecutorRequire\x12A\n" +
+	"\fown_settings\x18, \x01(\v2\x1e.hearth.cluster.v1.OwnSettingsR\vownSettings\x1a9\n" +
 	"\vPreferEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
 	"\x14ExecutorRequireEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf0\x01\n" +
+	"\vOwnSettings\x12N\n" +
+	"\n" +
+	"properties\x18\x01 \x03(\v2..hearth.cluster.v1.OwnSettings.PropertiesEntryR\n" +
+	"properties\x12\"\n" +
+	"\frequirements\x18\x02 \x01(\bR\frequirements\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\x12\x14\n" +
+	"\x05scala\x18\x04 \x01(\tR\x05scala\x1a=\n" +
+	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
@@ -2084,66 +2173,73 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_common_proto_rawDescData
 }
 
-var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
-var file_cluster_v1_common_proto_goTypes = []any{
-	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
-	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
-	(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
-	(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
-	(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
-	(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
-	(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
-	(*Overhead)(nil),        // 8: hearth.cluster.v1.Overhead
-	(*Command)(nil),         // 9: hearth.cluster.v1.Command
-	(*File)(nil),            // 10: hearth.cluster.v1.File
-	(*ProcessSpec)(nil),     // 11: hearth.cluster.v1.ProcessSpec
-	(*Python)(nil),          // 12: hearth.cluster.v1.Python
-	(*ProcessView)(nil),     // 13: hearth.cluster.v1.ProcessView
-	(*JobSpec)(nil),         // 14: hearth.cluster.v1.JobSpec
-	(*SparkSpec)(nil),       // 15: hearth.cluster.v1.SparkSpec
-	(*JobSpecView)(nil),     // 16: hearth.cluster.v1.JobSpecView
-	(*Artifact)(nil),        // 17: hearth.cluster.v1.Artifact
-	(*LogRequest)(nil),      // 18: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 19: hearth.cluster.v1.LogChunk
-	(*DrainTerms)(nil),      // 20: hearth.cluster.v1.DrainTerms
-	(*PageRequest)(nil),     // 21: hearth.cluster.v1.PageRequest
-	nil,                     // 22: hearth.cluster.v1.Profile.ResourcesEntry
-	nil,                     // 23: hearth.cluster.v1.ProcessSpec.RequireEntry
-	nil,                     // 24: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
-	nil,                     // 25: hearth.cluster.v1.ProcessSpec.SecretsEntry
-	nil,                     // 26: hearth.cluster.v1.ProcessView.RequireEntry
-	nil,                     // 27: hearth.cluster.v1.JobSpec.PreferEntry
-	nil,                     // 28: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
-	nil,                     // 29: hearth.cluster.v1.JobSpecView.PreferEntry
-}
+var (
+	file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_cluster_v1_common_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
+	file_cluster_v1_common_proto_goTypes   = []any{
+		ErrorCode(0),            // 0: hearth.cluster.v1.ErrorCode
+		(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
+		(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
+		(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
+		(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
+		(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
+		(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
+		(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
+		(*Overhead)(nil),        // 8: hearth.cluster.v1.Overhead
+		(*Command)(nil),         // 9: hearth.cluster.v1.Command
+		(*File)(nil),            // 10: hearth.cluster.v1.File
+		(*ProcessSpec)(nil),     // 11: hearth.cluster.v1.ProcessSpec
+		(*Python)(nil),          // 12: hearth.cluster.v1.Python
+		(*ProcessView)(nil),     // 13: hearth.cluster.v1.ProcessView
+		(*JobSpec)(nil),         // 14: hearth.cluster.v1.JobSpec
+		(*OwnSettings)(nil),     // 15: hearth.cluster.v1.OwnSettings
+		(*SparkSpec)(nil),       // 16: hearth.cluster.v1.SparkSpec
+		(*JobSpecView)(nil),     // 17: hearth.cluster.v1.JobSpecView
+		(*Artifact)(nil),        // 18: hearth.cluster.v1.Artifact
+		(*LogRequest)(nil),      // 19: hearth.cluster.v1.LogRequest
+		(*LogChunk)(nil),        // 20: hearth.cluster.v1.LogChunk
+		(*DrainTerms)(nil),      // 21: hearth.cluster.v1.DrainTerms
+		(*PageRequest)(nil),     // 22: hearth.cluster.v1.PageRequest
+		nil,                     // 23: hearth.cluster.v1.Profile.ResourcesEntry
+		nil,                     // 24: hearth.cluster.v1.ProcessSpec.RequireEntry
+		nil,                     // 25: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+		nil,                     // 26: hearth.cluster.v1.ProcessSpec.SecretsEntry
+		nil,                     // 27: hearth.cluster.v1.ProcessView.RequireEntry
+		nil,                     // 28: hearth.cluster.v1.JobSpec.PreferEntry
+		nil,                     // 29: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+		nil,                     // 30: hearth.cluster.v1.OwnSettings.PropertiesEntry
+		nil,                     // 31: hearth.cluster.v1.JobSpecView.PreferEntry
+	}
+)
+
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
-	22, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
+	23, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
 	8,  // 2: hearth.cluster.v1.Profile.overhead:type_name -> hearth.cluster.v1.Overhead
 	9,  // 3: hearth.cluster.v1.ProcessSpec.command:type_name -> hearth.cluster.v1.Command
 	10, // 4: hearth.cluster.v1.ProcessSpec.files:type_name -> hearth.cluster.v1.File
-	17, // 5: hearth.cluster.v1.ProcessSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	23, // 6: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
-	24, // 7: hearth.cluster.v1.ProcessSpec.spark_properties:type_name -> hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+	18, // 5: hearth.cluster.v1.ProcessSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
+	24, // 6: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
+	25, // 7: hearth.cluster.v1.ProcessSpec.spark_properties:type_name -> hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
 	12, // 8: hearth.cluster.v1.ProcessSpec.python:type_name -> hearth.cluster.v1.Python
-	25, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
-	26, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
+	26, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
+	27, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
 	7,  // 11: hearth.cluster.v1.JobSpec.profile:type_name -> hearth.cluster.v1.Profile
 	11, // 12: hearth.cluster.v1.JobSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	27, // 13: hearth.cluster.v1.JobSpec.prefer:type_name -> hearth.cluster.v1.JobSpec.PreferEntry
-	15, // 14: hearth.cluster.v1.JobSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	28, // 13: hearth.cluster.v1.JobSpec.prefer:type_name -> hearth.cluster.v1.JobSpec.PreferEntry
+	16, // 14: hearth.cluster.v1.JobSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
 	7,  // 15: hearth.cluster.v1.JobSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
-	28, // 16: hearth.cluster.v1.JobSpec.executor_require:type_name -> hearth.cluster.v1.JobSpec.ExecutorRequireEntry
-	13, // 17: hearth.cluster.v1.JobSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	29, // 18: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
-	4,  // 19: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	29, // 16: hearth.cluster.v1.JobSpec.executor_require:type_name -> hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+	15, // 17: hearth.cluster.v1.JobSpec.own_settings:type_name -> hearth.cluster.v1.OwnSettings
+	30, // 18: hearth.cluster.v1.OwnSettings.properties:type_name -> hearth.cluster.v1.OwnSettings.PropertiesEntry
+	13, // 19: hearth.cluster.v1.JobSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	31, // 20: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
+	4,  // 21: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_common_proto_init() }
@@ -2158,7 +2254,7 @@ func file_cluster_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_common_proto_rawDesc), len(file_cluster_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

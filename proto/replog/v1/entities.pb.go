@@ -10,11 +10,12 @@
 package replogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1891,10 +1892,11 @@ type JobSpec struct {
 	PythonLock    string     `protobuf:"bytes,33,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"` // only in a submission that runs again
 	Named         bool       `protobuf:"varint,34,opt,name=named,proto3" json:"named,omitempty"`                            // the user has chosen the name
 	// For kind driver.
-	Supervise       bool     `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	SparkSubmit     bool     `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
-	ExecutorProfile *Profile `protobuf:"bytes,42,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
-	ExecutorRequire []*Label `protobuf:"bytes,43,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty"`
+	Supervise       bool         `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	SparkSubmit     bool         `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
+	ExecutorProfile *Profile     `protobuf:"bytes,42,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
+	ExecutorRequire []*Label     `protobuf:"bytes,43,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty"`
+	OwnSettings     *OwnSettings `protobuf:"bytes,44,opt,name=own_settings,json=ownSettings,proto3" json:"own_settings,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2090,6 +2092,82 @@ func (x *JobSpec) GetExecutorRequire() []*Label {
 	return nil
 }
 
+func (x *JobSpec) GetOwnSettings() *OwnSettings {
+	if x != nil {
+		return x.OwnSettings
+	}
+	return nil
+}
+
+// model.OwnSettings documents the fields.
+type OwnSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Properties    []*Label               `protobuf:"bytes,1,rep,name=properties,proto3" json:"properties,omitempty"`
+	Requirements  bool                   `protobuf:"varint,2,opt,name=requirements,proto3" json:"requirements,omitempty"`
+	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
+	Scala         string                 `protobuf:"bytes,4,opt,name=scala,proto3" json:"scala,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnSettings) Reset() {
+	*x = OwnSettings{}
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnSettings) ProtoMessage() {}
+
+func (x *OwnSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnSettings.ProtoReflect.Descriptor instead.
+func (*OwnSettings) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *OwnSettings) GetProperties() []*Label {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+func (x *OwnSettings) GetRequirements() bool {
+	if x != nil {
+		return x.Requirements
+	}
+	return false
+}
+
+func (x *OwnSettings) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *OwnSettings) GetScala() string {
+	if x != nil {
+		return x.Scala
+	}
+	return ""
+}
+
 // model.SparkSpec documents the fields.
 type SparkSpec struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -2114,7 +2192,7 @@ type SparkSpec struct {
 
 func (x *SparkSpec) Reset() {
 	*x = SparkSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2204,7 @@ func (x *SparkSpec) String() string {
 func (*SparkSpec) ProtoMessage() {}
 
 func (x *SparkSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2217,7 @@ func (x *SparkSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSpec.ProtoReflect.Descriptor instead.
 func (*SparkSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SparkSpec) GetMainClass() string {
@@ -2257,7 +2335,7 @@ type NumberedProfile struct {
 
 func (x *NumberedProfile) Reset() {
 	*x = NumberedProfile{}
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2347,7 @@ func (x *NumberedProfile) String() string {
 func (*NumberedProfile) ProtoMessage() {}
 
 func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2360,7 @@ func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedProfile.ProtoReflect.Descriptor instead.
 func (*NumberedProfile) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NumberedProfile) GetId() int32 {
@@ -2309,7 +2387,7 @@ type ProfileCount struct {
 
 func (x *ProfileCount) Reset() {
 	*x = ProfileCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2399,7 @@ func (x *ProfileCount) String() string {
 func (*ProfileCount) ProtoMessage() {}
 
 func (x *ProfileCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2412,7 @@ func (x *ProfileCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileCount.ProtoReflect.Descriptor instead.
 func (*ProfileCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProfileCount) GetId() int32 {
@@ -2363,7 +2441,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2453,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2466,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Failure) GetWorker() string {
@@ -2429,7 +2507,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2519,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2532,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Exclusion) GetWorker() string {
@@ -2481,7 +2559,7 @@ type CauseCount struct {
 
 func (x *CauseCount) Reset() {
 	*x = CauseCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2571,7 @@ func (x *CauseCount) String() string {
 func (*CauseCount) ProtoMessage() {}
 
 func (x *CauseCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2584,7 @@ func (x *CauseCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CauseCount.ProtoReflect.Descriptor instead.
 func (*CauseCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CauseCount) GetCause() string {
@@ -2595,7 +2673,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2685,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2698,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Job) GetId() string {
@@ -3071,7 +3149,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3161,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3174,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Executor) GetJob() string {
@@ -3340,7 +3418,7 @@ type BatchProgress struct {
 
 func (x *BatchProgress) Reset() {
 	*x = BatchProgress{}
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3430,7 @@ func (x *BatchProgress) String() string {
 func (*BatchProgress) ProtoMessage() {}
 
 func (x *BatchProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3443,7 @@ func (x *BatchProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchProgress.ProtoReflect.Descriptor instead.
 func (*BatchProgress) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BatchProgress) GetNext() int32 {
@@ -3439,7 +3517,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3451,7 +3529,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3464,7 +3542,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Gang) GetHosts() []string {
@@ -3523,7 +3601,7 @@ type BatchIndex struct {
 
 func (x *BatchIndex) Reset() {
 	*x = BatchIndex{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3613,7 @@ func (x *BatchIndex) String() string {
 func (*BatchIndex) ProtoMessage() {}
 
 func (x *BatchIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3626,7 @@ func (x *BatchIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchIndex.ProtoReflect.Descriptor instead.
 func (*BatchIndex) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *BatchIndex) GetIndex() int32 {
@@ -3604,7 +3682,7 @@ type Suspect struct {
 
 func (x *Suspect) Reset() {
 	*x = Suspect{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3694,7 @@ func (x *Suspect) String() string {
 func (*Suspect) ProtoMessage() {}
 
 func (x *Suspect) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3707,7 @@ func (x *Suspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
 func (*Suspect) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Suspect) GetWorker() string {
@@ -3665,7 +3743,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3755,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3768,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -3764,7 +3842,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +3854,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +3867,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HistoryRecord) GetId() string {
@@ -4042,7 +4120,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4132,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4145,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -4109,7 +4187,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4199,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4212,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -4225,7 +4303,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4237,7 +4315,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4250,7 +4328,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Token) GetId() string {
@@ -4332,7 +4410,7 @@ type StoredSecret struct {
 
 func (x *StoredSecret) Reset() {
 	*x = StoredSecret{}
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4422,7 @@ func (x *StoredSecret) String() string {
 func (*StoredSecret) ProtoMessage() {}
 
 func (x *StoredSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4435,7 @@ func (x *StoredSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredSecret.ProtoReflect.Descriptor instead.
 func (*StoredSecret) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StoredSecret) GetOwner() string {
@@ -4440,7 +4518,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4452,7 +4530,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4465,7 +4543,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -4604,7 +4682,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +4694,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +4707,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -4851,7 +4929,7 @@ type Removal struct {
 
 func (x *Removal) Reset() {
 	*x = Removal{}
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4863,7 +4941,7 @@ func (x *Removal) String() string {
 func (*Removal) ProtoMessage() {}
 
 func (x *Removal) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4876,7 +4954,7 @@ func (x *Removal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removal.ProtoReflect.Descriptor instead.
 func (*Removal) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Removal) GetUser() string {
@@ -4918,7 +4996,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[41]
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +5008,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[41]
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5021,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4972,7 +5050,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4984,7 +5062,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4997,7 +5075,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UserLimits) GetName() string {
@@ -5040,7 +5118,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5130,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5065,7 +5143,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -5153,7 +5231,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5243,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5256,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Hold) GetProfile() int32 {
@@ -5241,7 +5319,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5253,7 +5331,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5266,7 +5344,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UsageRecord) GetDay() int64 {
@@ -5346,7 +5424,7 @@ type UserServer struct {
 
 func (x *UserServer) Reset() {
 	*x = UserServer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5358,7 +5436,7 @@ func (x *UserServer) String() string {
 func (*UserServer) ProtoMessage() {}
 
 func (x *UserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5371,7 +5449,7 @@ func (x *UserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserServer.ProtoReflect.Descriptor instead.
 func (*UserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UserServer) GetUser() string {
@@ -5421,7 +5499,7 @@ type EventLog struct {
 
 func (x *EventLog) Reset() {
 	*x = EventLog{}
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5433,7 +5511,7 @@ func (x *EventLog) String() string {
 func (*EventLog) ProtoMessage() {}
 
 func (x *EventLog) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5446,7 +5524,7 @@ func (x *EventLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLog.ProtoReflect.Descriptor instead.
 func (*EventLog) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EventLog) GetDir() string {
@@ -5481,7 +5559,7 @@ type JobKey struct {
 
 func (x *JobKey) Reset() {
 	*x = JobKey{}
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +5571,7 @@ func (x *JobKey) String() string {
 func (*JobKey) ProtoMessage() {}
 
 func (x *JobKey) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +5584,7 @@ func (x *JobKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
 func (*JobKey) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JobKey) GetOwner() string {
@@ -5557,7 +5635,7 @@ type NamedJob struct {
 
 func (x *NamedJob) Reset() {
 	*x = NamedJob{}
-	mi := &file_replog_v1_entities_proto_msgTypes[49]
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5569,7 +5647,7 @@ func (x *NamedJob) String() string {
 func (*NamedJob) ProtoMessage() {}
 
 func (x *NamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[49]
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5582,7 +5660,7 @@ func (x *NamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
 func (*NamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NamedJob) GetKey() *JobKey {
@@ -5722,7 +5800,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_replog_v1_entities_proto_msgTypes[50]
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +5812,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[50]
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +5825,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Notice) GetKind() string {
@@ -5789,7 +5867,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5801,7 +5879,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5814,7 +5892,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Schedule) GetCron() string {
@@ -5897,7 +5975,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5909,7 +5987,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5922,7 +6000,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Span) GetFirstWall() int64 {
@@ -5959,7 +6037,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5971,7 +6049,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5984,7 +6062,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Run) GetId() string {
@@ -6087,7 +6165,7 @@ type JobEvent struct {
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6177,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6190,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JobEvent) GetNumber() uint64 {
@@ -6361,7 +6439,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xd5\x06\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\x97\a\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -6388,7 +6466,15 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
 	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12D\n" +
 	"\x10executor_profile\x18* \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18+ \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xd2\x03\n" +
+	"\x10executor_require\x18+ \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\x12@\n" +
+	"\fown_settings\x18, \x01(\v2\x1d.hearth.replog.v1.OwnSettingsR\vownSettings\"\x9a\x01\n" +
+	"\vOwnSettings\x127\n" +
+	"\n" +
+	"properties\x18\x01 \x03(\v2\x17.hearth.replog.v1.LabelR\n" +
+	"properties\x12\"\n" +
+	"\frequirements\x18\x02 \x01(\bR\frequirements\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\x12\x14\n" +
+	"\x05scala\x18\x04 \x01(\tR\x05scala\"\xd2\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
 	"\n" +
 	"main_class\x18\x01 \x01(\tR\tmainClass\x12\x12\n" +
@@ -6842,67 +6928,71 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
-var file_replog_v1_entities_proto_goTypes = []any{
-	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-	(*Group)(nil),             // 3: hearth.replog.v1.Group
-	(*Grant)(nil),             // 4: hearth.replog.v1.Grant
-	(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
-	(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
-	(*Label)(nil),             // 7: hearth.replog.v1.Label
-	(*Offer)(nil),             // 8: hearth.replog.v1.Offer
-	(*Worker)(nil),            // 9: hearth.replog.v1.Worker
-	(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
-	(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
-	(*Drain)(nil),             // 12: hearth.replog.v1.Drain
-	(*Master)(nil),            // 13: hearth.replog.v1.Master
-	(*Profile)(nil),           // 14: hearth.replog.v1.Profile
-	(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
-	(*File)(nil),              // 16: hearth.replog.v1.File
-	(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
-	(*Python)(nil),            // 18: hearth.replog.v1.Python
-	(*JobSpec)(nil),           // 19: hearth.replog.v1.JobSpec
-	(*SparkSpec)(nil),         // 20: hearth.replog.v1.SparkSpec
-	(*NumberedProfile)(nil),   // 21: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 22: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 23: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 24: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 25: hearth.replog.v1.CauseCount
-	(*Job)(nil),               // 26: hearth.replog.v1.Job
-	(*Executor)(nil),          // 27: hearth.replog.v1.Executor
-	(*BatchProgress)(nil),     // 28: hearth.replog.v1.BatchProgress
-	(*Gang)(nil),              // 29: hearth.replog.v1.Gang
-	(*BatchIndex)(nil),        // 30: hearth.replog.v1.BatchIndex
-	(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
-	(*HistoryRecord)(nil),     // 33: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 34: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 35: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 36: hearth.replog.v1.Token
-	(*StoredSecret)(nil),      // 37: hearth.replog.v1.StoredSecret
-	(*SnapshotHeader)(nil),    // 38: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 39: hearth.replog.v1.SnapshotRecord
-	(*Removal)(nil),           // 40: hearth.replog.v1.Removal
-	(*SnapshotTrailer)(nil),   // 41: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 42: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 43: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 44: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 45: hearth.replog.v1.UsageRecord
-	(*UserServer)(nil),        // 46: hearth.replog.v1.UserServer
-	(*EventLog)(nil),          // 47: hearth.replog.v1.EventLog
-	(*JobKey)(nil),            // 48: hearth.replog.v1.JobKey
-	(*NamedJob)(nil),          // 49: hearth.replog.v1.NamedJob
-	(*Notice)(nil),            // 50: hearth.replog.v1.Notice
-	(*Schedule)(nil),          // 51: hearth.replog.v1.Schedule
-	(*Span)(nil),              // 52: hearth.replog.v1.Span
-	(*Run)(nil),               // 53: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 54: hearth.replog.v1.JobEvent
-}
+var (
+	file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+	file_replog_v1_entities_proto_goTypes  = []any{
+		(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
+		(*Settings)(nil),          // 1: hearth.replog.v1.Settings
+		(*Queue)(nil),             // 2: hearth.replog.v1.Queue
+		(*Group)(nil),             // 3: hearth.replog.v1.Group
+		(*Grant)(nil),             // 4: hearth.replog.v1.Grant
+		(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
+		(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
+		(*Label)(nil),             // 7: hearth.replog.v1.Label
+		(*Offer)(nil),             // 8: hearth.replog.v1.Offer
+		(*Worker)(nil),            // 9: hearth.replog.v1.Worker
+		(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
+		(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
+		(*Drain)(nil),             // 12: hearth.replog.v1.Drain
+		(*Master)(nil),            // 13: hearth.replog.v1.Master
+		(*Profile)(nil),           // 14: hearth.replog.v1.Profile
+		(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
+		(*File)(nil),              // 16: hearth.replog.v1.File
+		(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
+		(*Python)(nil),            // 18: hearth.replog.v1.Python
+		(*JobSpec)(nil),           // 19: hearth.replog.v1.JobSpec
+		(*OwnSettings)(nil),       // 20: hearth.replog.v1.OwnSettings
+		(*SparkSpec)(nil),         // 21: hearth.replog.v1.SparkSpec
+		(*NumberedProfile)(nil),   // 22: hearth.replog.v1.NumberedProfile
+		(*ProfileCount)(nil),      // 23: hearth.replog.v1.ProfileCount
+		(*Failure)(nil),           // 24: hearth.replog.v1.Failure
+		(*Exclusion)(nil),         // 25: hearth.replog.v1.Exclusion
+		(*CauseCount)(nil),        // 26: hearth.replog.v1.CauseCount
+		(*Job)(nil),               // 27: hearth.replog.v1.Job
+		(*Executor)(nil),          // 28: hearth.replog.v1.Executor
+		(*BatchProgress)(nil),     // 29: hearth.replog.v1.BatchProgress
+		(*Gang)(nil),              // 30: hearth.replog.v1.Gang
+		(*BatchIndex)(nil),        // 31: hearth.replog.v1.BatchIndex
+		(*Suspect)(nil),           // 32: hearth.replog.v1.Suspect
+		(*Artifact)(nil),          // 33: hearth.replog.v1.Artifact
+		(*HistoryRecord)(nil),     // 34: hearth.replog.v1.HistoryRecord
+		(*CachedResult)(nil),      // 35: hearth.replog.v1.CachedResult
+		(*AuditLine)(nil),         // 36: hearth.replog.v1.AuditLine
+		(*Token)(nil),             // 37: hearth.replog.v1.Token
+		(*StoredSecret)(nil),      // 38: hearth.replog.v1.StoredSecret
+		(*SnapshotHeader)(nil),    // 39: hearth.replog.v1.SnapshotHeader
+		(*SnapshotRecord)(nil),    // 40: hearth.replog.v1.SnapshotRecord
+		(*Removal)(nil),           // 41: hearth.replog.v1.Removal
+		(*SnapshotTrailer)(nil),   // 42: hearth.replog.v1.SnapshotTrailer
+		(*UserLimits)(nil),        // 43: hearth.replog.v1.UserLimits
+		(*Footprint)(nil),         // 44: hearth.replog.v1.Footprint
+		(*Hold)(nil),              // 45: hearth.replog.v1.Hold
+		(*UsageRecord)(nil),       // 46: hearth.replog.v1.UsageRecord
+		(*UserServer)(nil),        // 47: hearth.replog.v1.UserServer
+		(*EventLog)(nil),          // 48: hearth.replog.v1.EventLog
+		(*JobKey)(nil),            // 49: hearth.replog.v1.JobKey
+		(*NamedJob)(nil),          // 50: hearth.replog.v1.NamedJob
+		(*Notice)(nil),            // 51: hearth.replog.v1.Notice
+		(*Schedule)(nil),          // 52: hearth.replog.v1.Schedule
+		(*Span)(nil),              // 53: hearth.replog.v1.Span
+		(*Run)(nil),               // 54: hearth.replog.v1.Run
+		(*JobEvent)(nil),          // 55: hearth.replog.v1.JobEvent
+	}
+)
+
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	42, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	43, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
 	3,  // 2: hearth.replog.v1.Settings.groups:type_name -> hearth.replog.v1.Group
 	7,  // 3: hearth.replog.v1.Settings.spark_defaults:type_name -> hearth.replog.v1.Label
 	4,  // 4: hearth.replog.v1.Group.users:type_name -> hearth.replog.v1.Grant
@@ -6916,7 +7006,7 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	6,  // 12: hearth.replog.v1.Profile.resources:type_name -> hearth.replog.v1.ResourceAmount
 	15, // 13: hearth.replog.v1.ProcessSpec.command:type_name -> hearth.replog.v1.ProcessCommand
 	16, // 14: hearth.replog.v1.ProcessSpec.files:type_name -> hearth.replog.v1.File
-	32, // 15: hearth.replog.v1.ProcessSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	33, // 15: hearth.replog.v1.ProcessSpec.artifacts:type_name -> hearth.replog.v1.Artifact
 	7,  // 16: hearth.replog.v1.ProcessSpec.require:type_name -> hearth.replog.v1.Label
 	7,  // 17: hearth.replog.v1.ProcessSpec.spark_properties:type_name -> hearth.replog.v1.Label
 	18, // 18: hearth.replog.v1.ProcessSpec.python:type_name -> hearth.replog.v1.Python
@@ -6924,59 +7014,61 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	14, // 20: hearth.replog.v1.JobSpec.profile:type_name -> hearth.replog.v1.Profile
 	17, // 21: hearth.replog.v1.JobSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
 	7,  // 22: hearth.replog.v1.JobSpec.prefer:type_name -> hearth.replog.v1.Label
-	20, // 23: hearth.replog.v1.JobSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	21, // 23: hearth.replog.v1.JobSpec.spark:type_name -> hearth.replog.v1.SparkSpec
 	14, // 24: hearth.replog.v1.JobSpec.executor_profile:type_name -> hearth.replog.v1.Profile
 	7,  // 25: hearth.replog.v1.JobSpec.executor_require:type_name -> hearth.replog.v1.Label
-	14, // 26: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	19, // 27: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
-	21, // 28: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	22, // 29: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
-	22, // 30: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
-	23, // 31: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
-	24, // 32: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
-	27, // 33: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
-	25, // 34: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
-	28, // 35: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
-	44, // 36: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
-	43, // 37: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
-	5,  // 38: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	30, // 39: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
-	30, // 40: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
-	31, // 41: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	29, // 42: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
-	30, // 43: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
-	27, // 44: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	25, // 45: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	43, // 46: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	47, // 47: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
-	0,  // 48: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 49: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	13, // 50: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	9,  // 51: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	26, // 52: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
-	27, // 53: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	34, // 54: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	35, // 55: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	36, // 56: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	46, // 57: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
-	37, // 58: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
-	40, // 59: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
-	49, // 60: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
-	33, // 61: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	45, // 62: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 63: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
-	48, // 64: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
-	51, // 65: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	53, // 66: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	54, // 67: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
-	50, // 68: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	52, // 69: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
-	52, // 70: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	71, // [71:71] is the sub-list for method output_type
-	71, // [71:71] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	20, // 26: hearth.replog.v1.JobSpec.own_settings:type_name -> hearth.replog.v1.OwnSettings
+	7,  // 27: hearth.replog.v1.OwnSettings.properties:type_name -> hearth.replog.v1.Label
+	14, // 28: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	19, // 29: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
+	22, // 30: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	23, // 31: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
+	23, // 32: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
+	24, // 33: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
+	25, // 34: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
+	28, // 35: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
+	26, // 36: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
+	29, // 37: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
+	45, // 38: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
+	44, // 39: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
+	5,  // 40: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	31, // 41: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
+	31, // 42: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
+	32, // 43: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	30, // 44: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
+	31, // 45: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
+	28, // 46: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	26, // 47: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	44, // 48: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	48, // 49: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
+	0,  // 50: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 51: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	13, // 52: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	9,  // 53: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	27, // 54: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
+	28, // 55: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	35, // 56: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	36, // 57: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	37, // 58: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	47, // 59: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
+	38, // 60: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
+	41, // 61: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
+	50, // 62: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
+	34, // 63: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	46, // 64: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	7,  // 65: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
+	49, // 66: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
+	52, // 67: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
+	54, // 68: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	55, // 69: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	51, // 70: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
+	53, // 71: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
+	53, // 72: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	73, // [73:73] is the sub-list for method output_type
+	73, // [73:73] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -6984,7 +7076,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[39].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[40].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_Job)(nil),
@@ -7005,7 +7097,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

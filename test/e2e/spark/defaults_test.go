@@ -92,3 +92,24 @@ func TestSparkDefaults_SmallHeapBorrows(t *testing.T) {
 		wantMatches(t, why, "BORROWED_MEMORY", `spark\.executor\.memory`)
 	})
 }
+
+func TestSparkDefaults_CombineWithTheJobsSettings(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := clusterOf(t, s, 2)
+		c.Run(t, "settings", "set", "spark.submit.pyFiles="+writeScript(t, "shared.py", "NAME = 'shared'"), "spark.executorEnv.STAGE=test",
+			"spark.jars.packages=no:such:1", "spark.files=/missing", "spark.jars=/missing.jar", "spark.archives=/missing.tgz", "spark.plugins=Missing",
+		).WantCode(t, 0)
+		script := writeScript(t, "app.py", `
+import os
+from pyspark import SparkContext
+def settings(_):
+    import own, shared
+    return own.NAME, shared.NAME, os.environ["STAGE"]
+print("driver:", *settings(0))
+print("task:", *SparkContext().parallelize([0], 1).map(settings).collect()[0])
+`)
+		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "--env", "STAGE=prod",
+			"--py-files", writeScript(t, "own.py", "NAME = 'own'"), "--packages=", "--files=", "--jars=", "--archives=", "-c", "spark.plugins=", script)
+		wantMatches(t, job.Succeed(t), "driver: own shared prod", "task: own shared prod")
+	})
+}

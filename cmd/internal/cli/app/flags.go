@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -13,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/cron"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -95,8 +97,16 @@ func addSecrets(props map[string]string, flags []string) error {
 	if len(flags) == 0 {
 		return nil
 	}
+	clears := slices.Contains(flags, "")
+	if clears {
+		delete(props, model.SparkSecretsProperty)
+	}
 	secrets, err := model.ParseSecrets(append([]string{props[model.SparkSecretsProperty]}, flags...)...)
-	props[model.SparkSecretsProperty] = model.FormatSecrets(secrets)
+	list := model.FormatSecrets(secrets)
+	if clears && list != "" {
+		list = sparkconf.OnlyTheseSecrets + list
+	}
+	props[model.SparkSecretsProperty] = list
 	return wrapFlag("--secret", err)
 }
 

@@ -95,9 +95,6 @@ func warnOfOldCode(ctx context.Context, c *cmdutil.Session, w io.Writer, job api
 		return
 	}
 	flags := fmt.Sprintf("--env %s=%s --env TZ=%s", model.EnvScheduledTime, job.ScheduledTime, schedule.TimeZone)
-	if v, _ := readSubmission(ctx, c, api.SubmissionRequest{Job: string(job.ID)}); v.Spark {
-		flags += " -c spark.executorEnv.TZ=" + schedule.TimeZone
-	}
 	_, _ = fmt.Fprintf(safetext.NewWriter(w),
 		"hearth: warning: the schedule was updated since then, but %s runs the old code and settings\n"+
 			"hearth: to run the new code for the current time, use `hearth kill --wait %[1]s`, "+

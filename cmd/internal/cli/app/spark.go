@@ -60,8 +60,9 @@ Java or Spark. Follow the job with "hearth logs", "hearth why" and "hearth job s
 The command line is that of spark-submit. Options override --conf, which
 overrides the properties files. Without --properties-file, spark-defaults.conf
 is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
-the driver receives only the variables that --env names. The cluster's defaults
-("hearth settings get") apply to the properties that you do not set. The rarer
+the job receives only the variables that --env names. The cluster's defaults
+("hearth settings get") apply to the properties that you do not set. Lists such as
+--packages and --secret add to those defaults, and "" clears a list. The rarer
 options of spark-submit, such as --master, --repositories, --status and --kill, are
 accepted too, with a warning for those that have no effect, such as --num-executors.
 
@@ -131,7 +132,7 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.kill, "kill", "", "kill the job with this `ID` instead of submitting")
 	fs.StringVar(&f.status, "status", "", "show the job with this `ID` instead of submitting")
 	fs.StringArrayVarP(&f.env, "env", "e", nil,
-		"environment variable of the driver, as NAME=VALUE, or NAME to copy the local value (repeatable)")
+		"environment variable of the driver and executors, as NAME=VALUE, or NAME to copy yours (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, sparkSecretUsage)
 	for _, o := range sparkOptions() {
 		if o.kind == confOption {
@@ -335,7 +336,7 @@ func sparkSpec(
 		return model.JobSpec{}, err
 	}
 	workers := cmdutil.WorkersInService(cluster)
-	req, warning := req.WithDefaults(settings.SparkDefaults).SelectSpark(workers)
+	req, warning := req.WithEnvForExecutors().WithDefaults(settings.SparkDefaults).SelectSpark(workers)
 	if warning != "" {
 		warnf(cmd, "%s", warning)
 	}

@@ -139,8 +139,9 @@ func newConnectRestart(s cmdutil.Streams) *cobra.Command {
 sessions and queries. Without --wait, your next request waits for the new server.
 
 The masters save your properties and use them for all your later servers. They
-override the operator's defaults. An empty value, as in -c spark.jars=, removes
-a saved property. Paths in properties refer to the workers.`,
+override the operator's defaults, and lists such as --packages add to them. An
+empty value, as in -c spark.jars=, removes a saved property, and clears a default
+list too. Paths in properties refer to the workers.`,
 		Example: "  hearth spark connect restart --executor-memory 8g --queue research\n" +
 			"  hearth spark connect restart --reset",
 	}

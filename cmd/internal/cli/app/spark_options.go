@@ -212,6 +212,11 @@ func (f *sparkFlags) defaults(env []string, ps *problems) map[string]string {
 	for _, path := range f.extraProperties {
 		ps.add(wrapFlag("--extra-properties-file", loadProperties(props, path)))
 	}
+	submit.RemoveCopiedDefaults(props)
+	for _, entry := range f.env { // options override files
+		name, _, _ := strings.Cut(entry, "=")
+		delete(props, submit.ExecutorEnvProperty(name))
+	}
 	// These are meant for drivers in client mode on this host.
 	delete(props, "spark.driver.host")
 	delete(props, "spark.driver.bindAddress")

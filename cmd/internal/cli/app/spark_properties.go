@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -139,17 +136,17 @@ func updateProperties(
 		return "", err
 	}
 	delete(props, submit.TokenProperty)
-	removeCopiedDefaults(props)
+	submit.RemoveCopiedDefaults(props)
 	// What an earlier call has derived is not the user's choice either.
 	props = submit.Request{Properties: props}.WithShuffleService(nil).Properties
 	guard.Unconfigure(props)
 	maps.Copy(props, changes)
-	copied := copyDefaults(props, site.settings.SparkDefaults)
+	copied := submit.CopyDefaults(props, site.settings.SparkDefaults)
 	sized, size, err := site.executorDefaults(props, env)
 	if err != nil {
 		return "", err
 	}
-	copied = append(copied, copyDefaults(props, sized)...)
+	copied = append(copied, submit.CopyDefaults(props, sized)...)
 	selectPython(props, env)
 	props = submit.Request{Properties: props}.WithShuffleService(cmdutil.WorkersInService(site.cluster)).Properties
 	var features []jvm.Feature
@@ -163,9 +160,7 @@ func updateProperties(
 	if err := writeAgent(path+jvm.AgentJarName, props, features); err != nil {
 		return "", err
 	}
-	for _, name := range copied {
-		props[copiedDefaults] = strings.TrimSpace(props[copiedDefaults] + " " + fingerprint(props, name))
-	}
+	submit.MarkCopiedDefaults(props, copied)
 	return size, atomicfile.Write(path, sparkconf.Encode(props), 0o600)
 }
 
@@ -190,32 +185,6 @@ func (p propertiesSite) executorDefaults(
 		chosen[property] = cmp.Or(props[property], config.Getenv(env, variable))
 	}
 	return submit.SizeProperties(chosen, site)
-}
-
-// copiedDefaults lists the fingerprints of the properties in a file that came from the cluster's defaults.
-const copiedDefaults = "spark.copiedClusterDefaults"
-
-func fingerprint(props map[string]string, name string) string {
-	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(name+"="+strings.TrimSpace(props[name]))))
-}
-
-// copyDefaults adds the defaults that props lacks, and returns their names.
-func copyDefaults(props, defaults map[string]string) (copied []string) {
-	for _, name := range slices.Sorted(maps.Keys(defaults)) {
-		// Executors need the release of their driver, and a client-mode driver gets no secrets.
-		if _, set := props[name]; !set && name != submit.VersionProperty && name != model.SparkSecretsProperty {
-			props[name], copied = defaults[name], append(copied, name)
-		}
-	}
-	return copied
-}
-
-// removeCopiedDefaults keeps those that the user has edited.
-func removeCopiedDefaults(props map[string]string) {
-	copied := strings.Fields(props[copiedDefaults])
-	maps.DeleteFunc(props, func(name, _ string) bool {
-		return name == copiedDefaults || slices.Contains(copied, fingerprint(props, name))
-	})
 }
 
 // selectPython makes executors use the Python environment in props, if any, while the driver keeps the interpreter

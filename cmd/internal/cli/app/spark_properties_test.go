@@ -127,3 +127,21 @@ func TestSparkProperties_DriverKeepsItsPython(t *testing.T) {
 		}
 	}
 }
+
+func TestSparkProperties_OwnListsFollowTheDefaults(t *testing.T) {
+	const packages = "spark.jars.packages"
+	path, changes := filepath.Join(t.TempDir(), "spark.conf"), map[string]string{packages: "org:pg:1", "spark.executorEnv.STAGE": "dev"}
+	for _, iceberg := range []string{"org:iceberg:1", "org:iceberg:2"} {
+		site := propertiesSite{settings: model.Settings{SparkDefaults: map[string]string{packages: iceberg, "spark.catalog": "old"}}}
+		props := map[string]string{}
+		_, err := updateProperties(path, "", changes, nil, site)
+		if err := errors.Join(err, loadProperties(props, path)); err != nil || props[packages] != "org:pg:1,"+iceberg {
+			t.Fatalf("got %v, %v; want the user's package and %s", props, err, iceberg)
+		}
+		changes = nil
+	}
+	_, req, _ := parseSpark(t, "--env STAGE=prod --properties-file "+path+" file:/app.py")
+	if want := map[string]string{packages: "org:pg:1"}; !maps.Equal(req.Properties, want) {
+		t.Errorf("a job that is submitted with the file has %v, want only %v", req.Properties, want)
+	}
+}
