@@ -138,7 +138,9 @@ func (b *Builder) startRequest(
 ) supervisor.StartRequest {
 	cwd, temp, uvCache := run.paths()
 	cores := strconv.Itoa(max(lr.Cores, 1))
-	env := launch.ParseEnv(slices.Concat(user.Environ(b.Environ), lr.Spec.Command.Env))
+	env := launch.ParseEnv(user.Environ(b.Environ))
+	maps.DeleteFunc(env, func(name, _ string) bool { return slices.Contains(c.NotInherited, name) })
+	maps.Copy(env, launch.ParseEnv(lr.Spec.Command.Env))
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, envPrefix) || selectsPython(name) })
 	maps.Copy(env, launch.Env{
 		supervisor.EnvWorkerID: string(b.Worker), supervisor.EnvAppID: run.entry, supervisor.EnvExecutorID: "0",

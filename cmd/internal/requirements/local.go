@@ -87,6 +87,14 @@ func (f requirementsFile) expandPackage(ctx context.Context, prefix, line string
 	if info.IsDir() && f.source == usersFile {
 		return f.reader.addProject(ctx, *p)
 	}
+	if info.IsDir() && f.source == metadata {
+		var library pyproject
+		_ = readTOML(filepath.Join(p.path, projectFile), &library) // the build reports an error
+		if library.Tool.UV["sources"] != nil {
+			return nil, fmt.Errorf("%s chooses the sources of its dependencies, which only a lock can apply; "+
+				"run `uv lock` for the project or script that depends on it", p.path)
+		}
+	}
 	w, err := f.reader.addWheel(ctx, *p)
 	if w == nil || f.source == lockFile {
 		return nil, err

@@ -127,11 +127,10 @@ func (r *Reader) unlockedDependencies(ctx context.Context, p localPackage, root 
 		return nil, err
 	}
 	lines, err := r.dependencies(ctx, own, p.extras)
-	if err != nil {
-		return nil, err
+	if err != nil || !exists(filepath.Join(p.path, poetryLock)) {
+		return lines, err
 	}
-	pins, err := r.poetryPins(ctx, p.path)
-	return append(lines, pins...), err
+	return r.addPoetryPins(ctx, p, lines)
 }
 
 // isPackage follows uv and Poetry. A project without a build system is also one if pip can find its code, in src.

@@ -42,6 +42,11 @@ type Reader struct {
 	temp    string   // holds the wheels that were built
 	wheels  []*wheel // to upload
 	version string   // of Python, from the first project that names one
+
+	dir    string          // from which uv would search for its configuration
+	script string          // the absolute path of the file with inline
+	inline *uvTable        // the settings in a script
+	locked map[string]bool // the lines whose source a lock has chosen
 }
 
 // Read returns the environment of a requirements file, a pylock.toml or a project. A project is named by its directory,
@@ -52,8 +57,10 @@ func (r *Reader) Read(ctx context.Context, location string) (Environment, error)
 	}
 	dir, extras := cutExtras(location)
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		r.dir = filepath.Dir(location)
 		return r.readFile(ctx, location)
 	}
+	r.dir = dir
 	list := filepath.Join(dir, "requirements.txt")
 	if exists(list) && !isProject(dir) {
 		return r.readFile(ctx, list)
@@ -113,6 +120,10 @@ func (r *Reader) finish(ctx context.Context, lines []string) (Environment, error
 			return Environment{}, err
 		}
 		lines = append(lines, more...)
+	}
+	kept, err := r.addConfiguredIndexes(kept)
+	if err != nil {
+		return Environment{}, err
 	}
 	env := Environment{Python: model.Python{Version: r.version}}
 	for _, w := range r.wheels {

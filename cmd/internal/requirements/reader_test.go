@@ -12,9 +12,11 @@ import (
 
 // The tests that need uv are in test/e2e/workers.
 
+var noSettings = []string{"UV_NO_CONFIG=1", "PIP_CONFIG_FILE=" + os.DevNull}
+
 func readRequirements(t *testing.T, path string) (string, error) {
 	t.Helper()
-	r := Reader{Warn: t.Logf}
+	r := Reader{Warn: t.Logf, Env: noSettings}
 	defer r.Close()
 	env, err := r.Read(t.Context(), path)
 	return env.Requirements, err
@@ -68,8 +70,16 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 			files{projectFile: project, pure: lib, poetryLock: `package = [
 				{name = 'my-lib', source = {type = 'file', url = '` + pure + `'}},
 				{name = 'g', source = {type = 'git', url = 'https://h/g', resolved_reference = 'c0'}},
-				{name = 'i', version = '1', files = [{hash = 'sha256:0'}], source = {type = 'legacy', url = 'https://h'}}]`},
-			".", ">=3.10,<4|my_lib|a>1\na\n--override-with g @ git+https://h/g@c0\n--find-links https://h/i/\n--constrain-to i==1 --hash=sha256:0",
+				{name = 'a', version = '2'},
+				{name = 'i', version = '1', groups = ['main'], files = [{file = 'i.whl', hash = 'sha256:0'}], source = {type = 'legacy', url = 'https://h'}}]`},
+			".", ">=3.10,<4|my_lib|a>1\na\n--override-with g @ git+https://h/g@c0\n--constrain-to a==2\n" +
+				"i --index-url https://h\n--constrain-to i==1 --hash=sha256:0",
+		},
+		"stale poetry.lock": {files{projectFile: project, poetryLock: ""}, ".", "lacks the dependency a"},
+		"index of Poetry 1": {files{projectFile: project, poetryLock: "package = [{name = 'a', source = {type = 'legacy'}}]"}, ".", "Poetry 2"},
+		"library with sources": {
+			files{projectFile: "[project]\ndependencies = ['lib @ file:lib']", "lib/" + projectFile: "[tool.uv.sources]\na = {index = 'corp'}"},
+			".", "run `uv lock`",
 		},
 		"no project":     {nil, ".", "has no Python project"},
 		"broken project": {files{projectFile: "[project"}, ".", "pyproject.toml: toml: line 1"},
@@ -90,7 +100,7 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			r := Reader{Warn: t.Logf}
+			r := Reader{Warn: t.Logf, Env: noSettings}
 			read := r.Read
 			if HasInlineMetadata(tc.read) {
 				read = r.ReadScript

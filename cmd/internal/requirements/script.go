@@ -40,19 +40,21 @@ func (r *Reader) ReadScript(ctx context.Context, script string) (Environment, er
 	var inline struct {
 		RequiresPython string `toml:"requires-python"`
 		Dependencies   []string
-		Tool           struct{ UV map[string]any }
+		Tool           struct{ UV *uvTable }
 	}
 	if _, err := toml.Decode(inlineMetadata(script), &inline); err != nil {
 		return Environment{}, fmt.Errorf("the block `# /// script` of %s: %w", script, err)
 	}
 	r.version = versionRange(inline.RequiresPython)
 	dir, selectScript := filepath.Dir(script), "--script="+filepath.Base(script)
+	r.dir, r.inline = dir, inline.Tool.UV
+	r.script, _ = filepath.Abs(script) // it has been read
 	var lines []string
 	var err error
 	switch {
 	case exists(script + ".lock"):
 		lines, err = r.export(ctx, dir, script+".lock", selectScript, "--locked")
-	case len(inline.Tool.UV) > 0:
+	case inline.Tool.UV != nil:
 		lines, err = r.export(ctx, dir, script+".lock", selectScript)
 	default:
 		file := requirementsFile{reader: r, location: script, base: dir, source: metadata}

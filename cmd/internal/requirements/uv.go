@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/BurntSushi/toml"
+
 	"github.com/hearthd/hearth/model"
 )
 
@@ -54,25 +56,54 @@ func (r *Reader) uv(ctx context.Context, dir string, args []string, env ...strin
 // export returns the locked requirements of the project in dir, or of the script that args name. It builds the local
 // packages among them, whose paths are relative to the directory of the lock.
 func (r *Reader) export(ctx context.Context, dir, lock string, args ...string) ([]string, error) {
-	args = append([]string{
-		"export", "--format=requirements.txt", "--no-header", "--no-annotate", "--emit-index-url", "--emit-find-links",
-		"--prune=" + clientPackage,
-	}, args...)
+	args = append([]string{"export", "--no-header", "--no-annotate", "--prune=" + clientPackage}, args...)
 	text, err := r.uv(ctx, dir, args)
+	if err != nil {
+		return nil, err
+	}
+	sources, err := r.lockedSources(ctx, dir, lock, text, args)
+	if err != nil {
+		return nil, err
+	}
 	const roomForWheels = 8 << 10
 	packed := model.PackHashes(strings.Join(model.RequirementLines(text), "\n"))
-	if len(packed) > model.MaxRequirementsBytes-roomForWheels {
+	if len(packed)+len(strings.Join(sources, "\n")) > model.MaxRequirementsBytes-roomForWheels {
 		r.Warn("the lock has too many hashes for a job, so workers install its versions without verifying them")
 		text, err = r.uv(ctx, dir, append(args, "--no-hashes"))
 	}
 	if err != nil {
 		return nil, err
 	}
-	text = strings.TrimPrefix(text, "--index-url https://pypi.org/simple\n") // the workers may have a mirror
 	file := requirementsFile{reader: r, location: lock, base: filepath.Dir(lock), source: lockFile}
 	lines, err := file.expand(ctx, text)
 	if err != nil {
 		return nil, err
 	}
-	return completeExport(lines, lock)
+	overrides, err := lockedOverrides(lines, lock)
+	return r.markLocked(slices.Concat(lines, overrides, sources)), err
+}
+
+// lockedSources returns the lines that say where the packages in export come from, which is the output of uv with args.
+func (r *Reader) lockedSources(ctx context.Context, dir, lock, export string, args []string) ([]string, error) {
+	lock, err := filepath.Abs(lock)
+	if err != nil {
+		return nil, err
+	}
+	packages, ok := exportedPackages(lock, export)
+	if !ok { // this format is the last resort, because uv downloads each file whose index publishes no hash
+		text, err := r.uv(ctx, dir, append(args, "--format=pylock.toml"))
+		if err != nil {
+			return nil, err
+		}
+		var pylock struct{ Packages []lockedPackage }
+		if _, err := toml.Decode(text, &pylock); err != nil {
+			return nil, fmt.Errorf("read the output of uv export: %w", err)
+		}
+		packages = pylock.Packages
+	}
+	config, err := r.uvSettings(filepath.Dir(lock))
+	if err != nil {
+		return nil, err
+	}
+	return bindAll(packages, config.indexes), nil
 }

@@ -67,7 +67,7 @@ func TestPython_AcceptsWhatPipAccepts(t *testing.T) {
 		{"pre-releases", "--pre\nlib", "3.0rc1"},
 		{"several options", "--prefer-binary --no-binary a,b --only-binary=lib --use-feature fast-deps\nlib", "2.0"},
 		{"trusted host", "-i" + untrusted.URL + "/1.0 --trusted-host 127.0.0.1\nlib", "1.0"},
-		{"extra index with other versions", "--extra-index " + index.URL + "/1.0\nlib==2.0", "2.0"},
+		{"extra index", "--extra-index " + index.URL + "/1.0\nlib", "1.0"},
 		{"relative directory of wheels", "--no-index\n-f .\nlib==1.0", "1.0"},
 		{"relative wheel", "./" + wheel + " ; os_name == 'posix'", "1.0"},
 		{"frozen wheel", "lib @ file://" + c.dir + "/" + wheel + "#sha256=" + digest, "1.0"},
@@ -91,6 +91,10 @@ func TestPython_AcceptsWhatPipAccepts(t *testing.T) {
 	} {
 		c.submit(t, "submit --wait", text, "true").WantCode(t, 1).WantStderr(t, want)
 	}
+
+	otherVersion := "--extra-index " + index.URL + "/1.0\nlib==2.0"
+	c.submit(t, "submit --wait", otherVersion, "true").WantCode(t, 1).WantStderr(t, "replace the line")
+	c.submit(t, "submit --wait --env UV_INDEX_STRATEGY=unsafe-best-match", otherVersion, "python -m lib | grep 2.0").WantCode(t, 0)
 
 	// A wheel that is rebuilt under the same name gets a new environment.
 	c.publishAs(t, "lib", "1.0", "Summary: rebuilt")

@@ -189,6 +189,10 @@ func advice(stderr string) string {
 	case has("is incompatible with the current platform"):
 		return "a package has compiled code for another CPU or version of Python; " +
 			"name a wheel that was built for the workers, or the package's Git URL, which workers build"
+	case has("--index-strategy"):
+		return "a package comes only from the first index that has its name, and that index lacks the version; " +
+			"replace the line `--extra-index-url URL` with `--find-links URL/NAME/` for each package that you need " +
+			"from there, such as torch"
 	case has("--prerelease="):
 		return "to allow pre-releases, add the line --pre to the requirements"
 	case has("--no-build-isolation", "extra-build-dependencies"):

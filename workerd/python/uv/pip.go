@@ -1,8 +1,8 @@
 package uv
 
 import (
-	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
@@ -18,10 +18,9 @@ var (
 // pipFile is a requirements file, translated for uv. uv rejects or ignores some of what pip accepts.
 type pipFile struct {
 	packages, constraints, overrides []string
-	// options are the lines that say where packages come from, and flags the options that work only as arguments.
+	// options are the lines that uv reads from the file, and flags the options that work only as arguments.
 	options, flags []string
-	// ownIndex is set if the file replaces the default index.
-	ownIndex bool
+	sources
 }
 
 // parsePip returns the zero value for a pylock.toml. p must be valid.
@@ -38,6 +37,9 @@ func parsePip(p *model.Python) (f pipFile) {
 		for _, o := range options {
 			f.addOption(o)
 		}
+	}
+	if f.noIndex { // the user has copied a lock's packages to --find-links
+		f.bindings = nil
 	}
 	return f
 }
@@ -56,6 +58,12 @@ func (f *pipFile) addPackage(line string) {
 		switch o.Name {
 		case "--hash":
 			words = append(words, "--hash="+o.Value)
+		case "--index-url", "--extra-index-url", "--find-links":
+			_, marker, _ := strings.Cut(line, ";")
+			b := binding{packageName.FindString(line), strings.TrimSpace(marker), indexOf(o)}
+			if namedPackage.MatchString(line) && !slices.Contains(f.bindings, b) {
+				f.bindings = append(f.bindings, b)
+			}
 		case "--config-settings":
 			f.flags = append(f.flags, "--config-settings-package="+packageName.FindString(line)+":"+o.Value)
 		}
@@ -69,7 +77,6 @@ func (f *pipFile) addOption(o model.PipOption) {
 		f.constraints = append(f.constraints, o.Value)
 	case model.OverrideOption:
 		f.overrides = append(f.overrides, o.Value)
-		f.flags = append(f.flags, "--overrides=overrides.txt")
 	case "--editable":
 		if remotePackage.MatchString(o.Value) {
 			f.addPackage(o.Value)
@@ -78,19 +85,8 @@ func (f *pipFile) addOption(o model.PipOption) {
 		}
 	case "--constraint":
 		f.packages = append(f.packages, "-c "+o.Value)
-	case "--index-url", "--no-index":
-		f.ownIndex = true
-		f.options = append(f.options, strings.TrimSpace(o.Name+" "+o.Value))
-	case "--extra-index-url":
-		f.options = append(f.options, o.Name+" "+o.Value)
-		// By default, uv never looks further for a package that the extra index has in any version.
-		f.flags = append(f.flags, "--index-strategy=unsafe-first-match")
-	case "--find-links":
-		// uv calls a missing path an invalid URL.
-		if strings.HasPrefix(o.Value, "/") && !strings.Contains(o.Value, "${") {
-			o.Value = (&url.URL{Scheme: "file", Path: o.Value}).String()
-		}
-		f.options = append(f.options, o.Name+" "+o.Value)
+	case "--index-url", "--extra-index-url", "--find-links", "--no-index":
+		f.add(o)
 	case "--no-binary", "--only-binary":
 		for name := range strings.SplitSeq(o.Value, ",") {
 			f.options = append(f.options, o.Name+" "+name)

@@ -42,9 +42,13 @@ export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 	shortTimeouts = `export UV_HTTP_CONNECT_TIMEOUT=3 UV_HTTP_RETRIES=1`
 	printVersion  = `venv/bin/python -IS -c 'import sys; print("# python %d.%d" % sys.version_info[:2])'
 `
-	compile = `"$uv" pip compile "$@" --no-header --no-annotate ` +
-		`--excludes excludes.txt -c constraints.txt requirements.txt`
-	capPyArrow = `if grep -q '^numpy==1\.' frozen.txt; then ` +
+	limits = ` --excludes excludes.txt --overrides overrides.txt -c constraints.txt`
+	// ownRequirements are the arguments of "uv pip install" that match those of compile.
+	ownRequirements = limits + ` -r requirements.txt ${bound:+-r $bound}`
+	compile         = `"$uv" pip compile "$@" --no-header --no-annotate` + limits + ` requirements.txt $bound`
+	// compile would run the build code of a source package that has the wrong hash.
+	checkHashes = `"$uv" pip install -q --dry-run "$@"` + ownRequirements + "\n"
+	capPyArrow  = `if grep -q '^numpy==1\.' frozen.txt; then ` +
 		`sed -i 's/^pyarrow>.*/&` + lastPyArrowForNumPy1 + `/' spark.txt; fi`
 	// The first resolution finds the packages that the user has asked for, which no pin may hold back.
 	compileWithSpark = compile + ` >own.txt && ` + selectPins + ` own.txt constraints.txt && ` +
@@ -62,7 +66,9 @@ sys.stdout.buffer.write(re.sub(rb"\$\{([A-Z0-9_]+)\}", value, sys.stdin.buffer.r
 "$uv" pip install -q "$@" -c frozen.txt -c bounds.txt -r spark.txt && "$uv" pip freeze`
 
 	// The lock is only a constraint, so it cannot add a package.
-	installLocked = `"$uv" pip install -q "$@" -c lock.txt -r spark.txt`
+	installLocked     = `"$uv" pip install -q "$@" -c lock.txt -r spark.txt`
+	installOverridden = `
+"$uv" pip install -q "$@" --no-deps -c overrides.txt --group $bound:overridden`
 	// seal makes an environment read-only. Python then cannot cache bytecode, so this compiles all modules but the
 	// packages' tests, which are most of the code of pandas. Some packages have files that do not compile.
 	seal = `
@@ -112,6 +118,8 @@ type Command struct {
 	Wheels []model.Wheel
 	// Optional means that the work also starts without the result.
 	Optional bool
+	// NotInherited names the variables of the worker that would outrank the command's indexes. A job may set them.
+	NotInherited []string
 }
 
 // DependsOn reports whether a variable may select the packages that c installs. One that is used only as the
@@ -146,6 +154,9 @@ func (t Tool) Resolve(p *model.Python, spark string) Command {
 	} else if p.Connect {
 		script = withSpark
 	}
+	if strings.Contains(files["requirements.txt"]+files["constraints.txt"], "--hash") {
+		script = checkHashes + script
+	}
 	return t.command(cmp.Or(p.Version, anyVersion), pip, printVersion+script, files)
 }
 
@@ -155,7 +166,10 @@ func (t Tool) Install(p *model.Python, spark, lock string) Command {
 	pip.pinCommits(lock)
 	files := requirementFiles(p, pip, spark)
 	files["lock.txt"], files["spark.txt"] = lock, lockedSparkPackages(p, spark, lock)
-	script := installLocked + " --excludes excludes.txt -c constraints.txt -r requirements.txt"
+	script := installLocked + ownRequirements
+	if len(pip.overridden()) > 0 {
+		script += installOverridden
+	}
 	if p.IsPylock() {
 		script = installPylock + ` && "$uv" pip freeze >frozen.txt && ` + installLocked + " -c frozen.txt"
 		script += " || exit" // sh -e ignores a failure before &&
@@ -171,19 +185,16 @@ func (t Tool) Install(p *model.Python, spark, lock string) Command {
 }
 
 func (t Tool) command(python string, pip pipFile, script string, files map[string]string) Command {
+	argv := []string{"/bin/sh", "-ec", trustHostCAs + createVenv + configureSources + script, t.Path, python}
+	slices.Sort(pip.flags) // uv rejects a repeated flag
+	c := Command{Argv: append(argv, slices.Compact(pip.flags)...), Files: files}
+	pip.configure(&c, t.Index)
 	for name, text := range files {
 		files[name] = useEscapedVariables(text)
 	}
 	files["uv.toml"] = "" // otherwise uv looks for one in the parent directories
 	files["python.txt"] = cmp.Or(t.Python, "python3")
-	argv := []string{"/bin/sh", "-ec", trustHostCAs + createVenv + script, t.Path, python}
-	if path.IsAbs(t.Index) {
-		argv = append(argv, "--no-index", "--find-links", t.Index)
-	} else if t.Index != "" && !pip.ownIndex {
-		argv = append(argv, "--default-index", t.Index)
-	}
-	slices.Sort(pip.flags) // uv rejects a repeated flag
-	return Command{Argv: append(argv, slices.Compact(pip.flags)...), Files: files}
+	return c
 }
 
 // requirementFiles returns uv's input. It leaves out the uploaded wheels and, for a Spark process, sparkPackages.
@@ -200,10 +211,13 @@ func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]str
 		"requirements.txt": strings.Join(slices.Concat(pip.options, pip.packages), "\n"),
 		"constraints.txt":  strings.Join(pip.constraints, "\n"),
 		"overrides.txt":    strings.Join(pip.overrides, "\n"),
-		"excludes.txt":     "",
+		"excludes.txt":     strings.Join(pip.overridden(), "\n"),
+	}
+	if len(pip.bindings) > 0 {
+		files["bound.toml"] = pip.boundProject()
 	}
 	if spark != "" {
-		files["excludes.txt"] = strings.ReplaceAll(sparkPackages, "|", "\n")
+		files["excludes.txt"] += "\n" + strings.ReplaceAll(sparkPackages, "|", "\n")
 	}
 	wheels, _ := p.CutWheels()
 	for _, w := range wheels { // another package may depend on one, whose name on the index may be a stranger's

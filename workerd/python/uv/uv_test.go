@@ -22,13 +22,20 @@ func TestInstall_SkipsLockedPySparkOnlyForSpark(t *testing.T) {
 }
 
 func TestInstall_KeepsIndexAndPythonVersion(t *testing.T) {
-	for options, want := range map[string][]string{
-		"--extra-index-url https://own\n": {"3.11", "--default-index", "https://site", "--index-strategy=unsafe-first-match"},
-		"--index-url https://own\n":       {"3.11"},
+	for options, want := range map[string]string{ // the last index is the default
+		"":                              "site",
+		"--extra-index-url https://own": "own site",
+		"--index-url https://own":       "own own",
+		"-i https://pypi.org/simple":    "site",
+		"-i https://own\n--extra-index-url https://pypi.org/simple/\n-f https://links": "links own site",
 	} {
-		c := Tool{Index: "https://site"}.Install(model.NewPython(options+"a", ""), "", lock)
-		if !slices.Equal(c.Argv[4:], want) || c.Files["requirements.txt"] != options+"a" {
-			t.Errorf("got %+v, want the arguments %q and the options %q", c, want, options)
+		c := Tool{Index: "https://site"}.Install(model.NewPython(options+"\na", ""), "", lock)
+		var hosts []string
+		for _, rest := range strings.Split(c.Files["indexes.toml"], "https://")[1:] {
+			hosts = append(hosts, packageName.FindString(rest))
+		}
+		if got := strings.Join(hosts, " "); got != want || !slices.Equal(c.Argv[4:], []string{"3.11"}) {
+			t.Errorf("%q: got the indexes %q and the arguments %q, want %q and 3.11", options, got, c.Argv[4:], want)
 		}
 	}
 }

@@ -1,0 +1,64 @@
+package requirements
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestReader_PassesOnTheIndexesOfThisMachine(t *testing.T) {
+	const (
+		pipConf, uvConf = ".config/pip/pip.conf", ".config/uv/uv.toml"
+		mirror          = "[global]\nindex-url = https://m"
+		password        = "PIP_EXTRA_INDEX_URL=https://ann:swordfish@p/simple"
+	)
+	for name, tc := range map[string]struct{ file, text, env, requirements, want, says string }{
+		"pip.conf":         {file: pipConf, text: mirror, want: "--index-url https://m", says: "PIP_CONFIG_FILE=/dev/null"},
+		"ignored pip.conf": {file: pipConf, text: mirror, env: "PIP_CONFIG_FILE=/dev/null"},
+		"own index":        {file: pipConf, text: mirror, requirements: "--index-url https://o\na"},
+		"no packages":      {file: pipConf, text: mirror, requirements: "# no packages"},
+		"variable first":   {file: pipConf, text: mirror, env: "PIP_INDEX_URL=https://v", want: "--index-url https://v"},
+		"tools agree":      {file: pipConf, text: mirror, env: "UV_INDEX_URL=https://m/", want: "--index-url https://m/"},
+		"tools disagree":   {file: pipConf, text: mirror, env: "UV_INDEX_URL=https://v", says: "different package indexes"},
+		"list in pip.conf": {
+			file: pipConf, text: "[install]\nextra_index_url:\n  https://a\n# https://c\n  https://b\n[search]\nindex-url = https://c",
+			want: "--extra-index-url https://a\n--extra-index-url https://b",
+		},
+		"uv.toml":         {file: uvConf, text: "[[index]]\nname = 'n'\nurl = 'https://p'", want: "--extra-index-url n=https://p"},
+		"ignored uv.toml": {file: uvConf, text: "index-url = 'https://m'", env: "UV_NO_CONFIG=1"},
+		"uv pip":          {file: "uv.toml", text: "[pip]\nindex-url = 'https://m'", want: "--index-url https://m"},
+		"explicit index": {
+			file: projectFile, text: "[tool.uv]\nindex = [{name = 'n', url = 'https://p', explicit = true}]\nsources.A.index = 'n'",
+			want: "a --index-url n=https://p",
+		},
+		"password":             {env: password, says: "pass NAME as a secret"},
+		"password as a secret": {env: password, requirements: "--extra-index-url https://ann:${T}@p/simple/\na"},
+		"local wheels":         {file: "w/a-1.whl", env: "PIP_FIND_LINKS=w", says: "not from w"},
+		"only local wheels":    {env: "PIP_FIND_LINKS=/w PIP_NO_INDEX=1", want: "--find-links /w"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			home, requirements := t.TempDir(), cmp.Or(tc.requirements, "a")
+			t.Chdir(home)
+			const hideSystem = "[global]\nindex-url =\nextra-index-url =\nfind-links ="
+			for path, text := range map[string]string{"r": requirements, cmp.Or(tc.file, "unused"): tc.text, ".pip/pip.conf": hideSystem} {
+				_ = os.MkdirAll(filepath.Dir(path), 0o700)
+				if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			said := ""
+			r := Reader{Env: append(strings.Fields(tc.env), "HOME="+home), Warn: func(f string, args ...any) { said += fmt.Sprintf(f, args...) }}
+			env, err := r.Read(t.Context(), "r")
+			want := strings.TrimSpace(requirements + "\n" + tc.want)
+			if err != nil && tc.says != "" {
+				said, want = err.Error(), tc.want
+			}
+			if env.Requirements != want || !strings.Contains(said, tc.says) || strings.Contains(said, "swordfish") {
+				t.Errorf("got %q and the message %q (%v), want %q and %q", env.Requirements, said, err, want, tc.says)
+			}
+		})
+	}
+}

@@ -1,0 +1,232 @@
+package requirements
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	// namedIndex captures the parts of uv's notation NAME=URL.
+	namedIndex = regexp.MustCompile(`^([\w.-]+)=(.*)`)
+	// iniEntry captures the key and the value of a line of pip.conf.
+	iniEntry = regexp.MustCompile(`^(?:--)?([\w-]+)\s*[=:](.*)`)
+)
+
+// settings is what the configuration files and variables of uv or pip say about the sources of packages.
+type settings struct {
+	indexes        []index // by precedence
+	noIndex        bool
+	indexByPackage map[string]string // from [tool.uv.sources]
+}
+
+// add appends an index, unless an earlier one replaces it.
+func (s *settings) add(x index) {
+	replaced := slices.ContainsFunc(s.indexes, func(earlier index) bool {
+		bothDefault, sameName := earlier.Default && x.Default, x.Name != "" && earlier.Name == x.Name
+		return bothDefault || sameName
+	})
+	if x.URL != "" && !replaced {
+		s.indexes = append(s.indexes, x)
+	}
+}
+
+// addAll adds a copy of like for each location.
+func (s *settings) addAll(like index, locations ...string) {
+	for _, location := range locations {
+		like.Name, like.URL = "", location
+		if m := namedIndex.FindStringSubmatch(location); m != nil {
+			like.Name, like.URL = m[1], m[2]
+		}
+		s.add(like)
+	}
+}
+
+// uvTable is a uv.toml, or the table [tool.uv].
+type uvTable struct {
+	Index     []index
+	IndexURL  string   `toml:"index-url"`
+	Extra     []string `toml:"extra-index-url"`
+	FindLinks []string `toml:"find-links"`
+	NoIndex   bool     `toml:"no-index"`
+	Sources   map[string]any
+	Pip       *uvTable
+}
+
+func (s *settings) addTable(t *uvTable, file, ignore string) {
+	if t == nil {
+		return
+	}
+	s.addTable(t.Pip, file, ignore)
+	before := len(s.indexes)
+	for _, x := range t.Index {
+		s.add(x)
+	}
+	s.addAll(index{}, t.Extra...)
+	s.addAll(index{Default: true}, t.IndexURL)
+	s.addAll(index{Format: flatFormat}, t.FindLinks...)
+	for i := before; i < len(s.indexes); i++ {
+		x := &s.indexes[i]
+		x.origin, x.ignore = file, ignore
+		x.URL = requirementsFile{location: file}.sibling(x.URL)
+	}
+	s.noIndex = s.noIndex || t.NoIndex
+	for name, source := range t.Sources {
+		table, _ := source.(map[string]any)
+		s.indexByPackage[normalize(name)], _ = table["index"].(string)
+	}
+}
+
+// uvSettings returns the settings that uv has in dir. It does not need uv.
+func (r *Reader) uvSettings(dir string) (*settings, error) {
+	s := &settings{indexByPackage: map[string]string{}}
+	for _, x := range []index{
+		{origin: "UV_INDEX"},
+		{origin: "UV_EXTRA_INDEX_URL"},
+		{origin: "UV_DEFAULT_INDEX", Default: true},
+		{origin: "UV_INDEX_URL", Default: true},
+		{origin: "UV_FIND_LINKS", Format: flatFormat},
+	} {
+		x.ignore = "unset " + x.origin
+		s.addAll(x, strings.Fields(strings.ReplaceAll(r.getenv(x.origin), ",", " "))...)
+	}
+	s.addTable(r.inline, r.script, "remove the index there")
+	files, ignore := r.uvFiles(dir)
+	for _, file := range files {
+		var content struct {
+			uvTable
+			Tool struct{ UV *uvTable }
+		}
+		if err := readTOML(file, &content); err != nil {
+			return nil, err
+		}
+		s.addTable(cmp.Or(content.Tool.UV, &content.uvTable), file, ignore)
+	}
+	return s, nil
+}
+
+// uvFiles returns the paths at which uv looks for its configuration, by precedence, and the value of index.ignore.
+func (r *Reader) uvFiles(dir string) (files []string, ignore string) {
+	if file := r.getenv("UV_CONFIG_FILE"); file != "" {
+		return []string{file}, "unset UV_CONFIG_FILE"
+	}
+	if isTrue(r.getenv("UV_NO_CONFIG")) {
+		return nil, ""
+	}
+	for dir, _ = filepath.Abs(dir); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		var project pyproject
+		own := filepath.Join(dir, "uv.toml")
+		if readTOML(filepath.Join(dir, projectFile), &project) == nil && project.Tool.UV != nil {
+			files = []string{own, filepath.Join(dir, projectFile)}
+			break
+		}
+		if exists(own) {
+			files = []string{own}
+			break
+		}
+	}
+	for _, dir := range append(r.configDirs(), "/etc") {
+		files = append(files, filepath.Join(dir, "uv", "uv.toml"))
+	}
+	return files, "set UV_NO_CONFIG=1"
+}
+
+// configDirs returns the user's directory for configuration, and then the system's.
+func (r *Reader) configDirs() []string {
+	own := cmp.Or(r.getenv("XDG_CONFIG_HOME"), r.getenv("HOME")+"/.config")
+	return append([]string{own}, filepath.SplitList(cmp.Or(r.getenv("XDG_CONFIG_DIRS"), "/etc/xdg"))...)
+}
+
+// pipSettings returns the settings of `pip install`. It does not need pip.
+func (r *Reader) pipSettings() *settings {
+	files := r.pipFiles()
+	var contents []map[string]string
+	for _, file := range files {
+		contents = append(contents, readINI(file))
+	}
+	lookUp := func(key string) (index, string) {
+		variable := "PIP_" + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
+		if value := r.getenv(variable); value != "" {
+			return index{origin: variable, ignore: "unset " + variable}, value
+		}
+		for _, section := range []string{"[install]", "[global]"} {
+			for i, content := range contents {
+				if value, ok := content[section+key]; ok {
+					return index{origin: files[i], ignore: "set PIP_CONFIG_FILE=" + os.DevNull}, value
+				}
+			}
+		}
+		return index{}, ""
+	}
+	_, noIndex := lookUp("no-index")
+	s := &settings{noIndex: isTrue(noIndex)}
+	for _, key := range []string{"find-links", "extra-index-url", "index-url"} {
+		x, value := lookUp(key)
+		x.Default = key == "index-url"
+		if key == "find-links" {
+			x.Format = flatFormat
+		}
+		s.addAll(x, strings.Fields(value)...)
+	}
+	return s
+}
+
+// pipFiles returns the paths at which pip looks for its configuration on Linux and macOS, by precedence.
+func (r *Reader) pipFiles() []string {
+	const macOS = "/Library/Application Support/pip"
+	files := []string{r.getenv("PIP_CONFIG_FILE")}
+	if files[0] == os.DevNull {
+		return nil
+	}
+	home, configDirs := r.getenv("HOME"), r.configDirs()
+	dirs := []string{cmp.Or(r.getenv("VIRTUAL_ENV"), r.getenv("CONDA_PREFIX"), filepath.Join(r.dir, ".venv"))}
+	if !exists(files[0]) {
+		dirs = append(dirs, home+macOS, configDirs[0]+"/pip", home+"/.pip")
+	}
+	dirs = append(dirs, "/etc", macOS)
+	for _, dir := range configDirs[1:] {
+		dirs = append(dirs, dir+"/pip")
+	}
+	for _, dir := range dirs {
+		files = append(files, filepath.Join(dir, "pip.conf"))
+	}
+	return files
+}
+
+// readINI returns the values of a pip.conf under keys such as "[global]index-url".
+func readINI(file string) map[string]string {
+	data, _ := os.ReadFile(file) // pip also skips a file that it cannot read
+	values := map[string]string{}
+	section, key, keyIndent := "", "", 0
+	for line := range strings.Lines(decodeText(data)) {
+		text := strings.TrimSpace(line)
+		indent, entry := strings.Index(line, text), iniEntry.FindStringSubmatch(text)
+		switch {
+		case text == "", text[0] == '#', text[0] == ';':
+		case key != "" && indent > keyIndent:
+			values[key] += " " + text
+		case text[0] == '[':
+			section, key = text[:strings.Index(text, "]")+1], ""
+		case entry != nil:
+			key, keyIndent = section+normalize(entry[1]), indent
+			values[key] = entry[2]
+		}
+	}
+	return values
+}
+
+func isTrue(value string) bool {
+	return slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(strings.TrimSpace(value)))
+}
+
+func (r *Reader) getenv(name string) string {
+	for _, kv := range slices.Backward(r.Env) {
+		if value, ok := strings.CutPrefix(kv, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
