@@ -54,6 +54,9 @@ func (h *Handler) registerActions() {
 			if err := r.ParseForm(); err != nil {
 				return fmt.Errorf("%w: read form: %w", model.ErrInvalid, err)
 			}
+			if err := h.checkFormKey(r); err != nil {
+				return err
+			}
 			return f(w, r)
 		}))
 		h.post(path, handler)

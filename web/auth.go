@@ -117,7 +117,8 @@ func (h *Handler) tokenOf(r *http.Request) string {
 	if token, ok := bearerOf(r); ok {
 		return token
 	}
-	return h.sessionToken(r)
+	token, _ := h.session(r)
+	return token
 }
 
 func bearerOf(r *http.Request) (token string, ok bool) {

@@ -3,6 +3,7 @@ package web
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"net"
@@ -11,12 +12,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/model"
 )
 
-// Browsers send a cookie to every port of its host, including those of users' jobs. The session cookie is
-// therefore worth little to a thief: only masters can decrypt it, it expires, it is valid only from the
-// address that logged in, and it cannot submit work. Masters store nothing, so each accepts the others' cookies.
+// Browsers send a cookie to every port of its host, including those of other users and their jobs. The session cookie
+// is therefore worth little to a thief: only masters can decrypt it, it expires, and it is valid only from the address
+// that logged in, and on loopback only from the same Unix account. Masters store nothing, so each accepts the others'
+// cookies.
+//
+// A thief may share even the account, if he can use his victim's SSH tunnel. So forms also need the form key, a random
+// value that the browser has sent with the login. forms.js keeps it in localStorage, which browsers separate by port.
+// A browser without scripts has the empty key.
 
 const (
 	plainCookie     = "hearth_session"
@@ -46,31 +53,50 @@ func (h *Handler) newSession(r *http.Request, token string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	content := fmt.Appendf(nil, "%d %s", time.Now().Add(sessionLifetime).Unix(), token)
+	content := fmt.Appendf(nil, "%d %s %s", time.Now().Add(sessionLifetime).Unix(), formKeyHash(r), token)
 	return string(id) + "." + base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, content, clientAddress(r))), nil
 }
 
-// sessionToken returns the token with which r's session was opened, or "" if r has no valid session.
-func (h *Handler) sessionToken(r *http.Request) string {
+func formKeyHash(r *http.Request) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(r.PostFormValue("form_key"))))
+}
+
+// checkFormKey fails if a form that relies on a session comes from another browser than the login did. It removes an
+// invalid cookie from r, which could become valid later, when the client closes its socket and so has no account.
+func (h *Handler) checkFormKey(r *http.Request) error {
+	_, hasBearer := bearerOf(r)
+	token, want := h.session(r)
+	if hasBearer || token == "" {
+		r.Header.Del("Cookie")
+	} else if formKeyHash(r) != want {
+		return fmt.Errorf("%w: this session was opened in another browser or on another port: log in again",
+			model.ErrUnauthenticated)
+	}
+	return nil
+}
+
+// session returns the token and the formKeyHash of r's login. Both are empty if r has no valid session.
+func (h *Handler) session(r *http.Request) (token, keyHash string) {
 	c, err := r.Cookie(cookieName(r))
 	if err != nil || h.cfg.Gate == nil {
-		return ""
+		return "", ""
 	}
 	id, encoded, _ := strings.Cut(c.Value, ".")
 	aead, err := h.sessionCipher(model.TokenID(id))
 	if err != nil {
-		return ""
+		return "", ""
 	}
 	sealed, _ := base64.RawURLEncoding.DecodeString(encoded) // Open rejects a partial result
 	content, err := aead.Open(nil, nil, sealed, clientAddress(r))
 	if err != nil {
-		return ""
+		return "", ""
 	}
-	expiry, token, _ := strings.Cut(string(content), " ")
+	expiry, rest, _ := strings.Cut(string(content), " ")
 	if seconds, err := strconv.ParseInt(expiry, 10, 64); err != nil || time.Now().Unix() >= seconds {
-		return ""
+		return "", ""
 	}
-	return token
+	keyHash, token, _ = strings.Cut(rest, " ")
+	return token, keyHash
 }
 
 func (h *Handler) sessionCipher(id model.TokenID) (cipher.AEAD, error) {
@@ -92,6 +118,9 @@ func clientAddress(r *http.Request) []byte {
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	if uid, known := loopback.PeerUID(r); known {
+		return fmt.Appendf(nil, "%s %d", host, uid)
+	}
 	return []byte(host)
 }
 
