@@ -42,6 +42,14 @@ func (m *Master) openProxy() (err error) {
 	return err
 }
 
+// SparkProxyAddr returns the advertised host:port of the reverse proxy, or "" if it has no port of its own.
+func (m *Master) SparkProxyAddr() string {
+	if m.uiLis == nil {
+		return ""
+	}
+	return m.cfg.advertised(m.uiLis)
+}
+
 func (m *Master) closeProxy() error {
 	if m.uiLis == nil {
 		return nil

@@ -36,6 +36,8 @@ type Endpoints struct {
 	SparkREST string `json:"spark_rest,omitempty"`
 	// SparkConnect is the address for sc:// URLs, or empty if Spark Connect is off.
 	SparkConnect string `json:"spark_connect,omitempty"`
+	// SparkProxy is the address of the reverse proxy for Spark's UIs, if it has a port of its own.
+	SparkProxy string `json:"spark_proxy,omitempty"`
 }
 
 // WriteEndpoints atomically writes e to the named file in dataDir.

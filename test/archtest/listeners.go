@@ -34,6 +34,7 @@ func Listeners() []Listener {
 		{"master Spark REST", "masterd", []string{"spark/rest.FuzzCreate"}},
 		{"gossip", "gossip", []string{"gossip.FuzzHostileFrames", "gossip.FuzzTags"}},
 		{"master Spark Connect", "masterd", []string{"spark/connect.FuzzProxy"}},
+		{"web UI of hearth dev", "cmd/internal/devweb", []string{"cmd/internal/devweb.FuzzHTTP"}},
 		{"worker gRPC", "workerd", []string{"rpc.FuzzWorkerListener"}},
 		{"worker HTTP", "workerd", []string{"workerd.FuzzHTTP"}},
 		{"worker control socket", "workerd", []string{"workerd.FuzzControl"}},

@@ -57,8 +57,10 @@ type Config struct {
 
 	// Secure enables mutual TLS, gossip encryption and access tokens.
 	Secure bool
-	// FirstPort is the lowest port of the masters of RunDev, or 0 to let the kernel choose.
+	// FirstPort is the port of WebURL, above which the masters of RunDev listen, or 0 to let the kernel choose.
 	FirstPort int
+	// WebURL is where the caller of RunDev serves the web UI.
+	WebURL string
 	// Out receives the timeline.
 	Out io.Writer
 

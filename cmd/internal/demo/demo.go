@@ -26,6 +26,8 @@ type Master struct {
 	SparkREST string `json:"spark_rest,omitempty"`
 	// SparkConnect is the address for sc:// URLs, or empty if Spark Connect is off.
 	SparkConnect string `json:"spark_connect,omitempty"`
+	// SparkProxy is the address of the reverse proxy for Spark's UIs, for `hearth dev`.
+	SparkProxy string `json:"-"`
 }
 
 // Worker describes a running worker.
@@ -207,7 +209,7 @@ func (c *cluster) describe(ctx context.Context) (*Cluster, error) {
 		w := m.endpoints
 		out.Masters = append(out.Masters, Master{
 			ID: w.ID, PID: w.PID, GRPC: w.GRPC, Raft: w.Raft, Serf: w.Serf, HTTP: w.HTTP, Leader: m == leader,
-			Spark: w.Spark, SparkREST: w.SparkREST, SparkConnect: w.SparkConnect,
+			Spark: w.Spark, SparkREST: w.SparkREST, SparkConnect: w.SparkConnect, SparkProxy: w.SparkProxy,
 		})
 	}
 	for _, x := range c.workers {

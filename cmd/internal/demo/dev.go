@@ -32,14 +32,17 @@ const (
 // masterPortKeys returns the configuration keys of a master's ports, in the order of their numbers.
 func masterPortKeys() []string {
 	return []string{
-		"network.http_port", "spark.connect_port", "spark.port", "spark.reverse_proxy_port",
-		"network.grpc_port", "network.raft_port", "network.serf_port",
+		"spark.connect_port", "spark.port", "spark.reverse_proxy_port",
+		"network.grpc_port", "network.raft_port", "network.serf_port", "network.http_port",
 	}
 }
 
 // devKeys returns the variables with which master n, counted from 0, differs from that of a demo.
 func (c Config) devKeys(n int) []string {
-	env := []string{config.EnvName("cluster.policy") + "=" + string(model.PolicyFair)}
+	env := []string{
+		config.EnvName("cluster.policy") + "=" + string(model.PolicyFair),
+		config.EnvName("http.public_url") + "=" + c.WebURL,
+	}
 	for i, key := range masterPortKeys() {
 		env = append(env, config.EnvName(key)+"="+strconv.Itoa(c.port(n, i)))
 	}
@@ -50,7 +53,7 @@ func (c Config) port(master, index int) int {
 	if c.FirstPort == 0 {
 		return 0
 	}
-	return c.FirstPort + master*portsPerMaster + index
+	return c.FirstPort + 1 + master*portsPerMaster + index
 }
 
 // checkPorts fails early for a port that is in use, because a master would name a key that the user cannot set.
@@ -219,7 +222,7 @@ func keepPorts(e localcluster.Endpoints) (env []string) {
 	for key, addr := range map[string]string{
 		"network.grpc_port": e.GRPC, "network.http_port": e.HTTP,
 		"network.raft_port": e.Raft, "network.serf_port": e.Serf,
-		"spark.port": e.Spark, "spark.connect_port": e.SparkConnect,
+		"spark.port": e.Spark, "spark.connect_port": e.SparkConnect, "spark.reverse_proxy_port": e.SparkProxy,
 	} {
 		if _, port, err := net.SplitHostPort(addr); err == nil {
 			env = append(env, config.EnvName(key)+"="+port)

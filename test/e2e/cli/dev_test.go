@@ -29,7 +29,7 @@ func TestDev_KeepsItsDataAndLeavesNoProcess(t *testing.T) {
 	dev := u.Start(t)
 	dev.AwaitLog(t, `pip install 'pyspark\[connect\]'`)
 	wantPrinted(t, u.Run(t, "", "settings", "get", "policy"), "fair")
-	wantPrinted(t, u.Run(t, "", "login", "--show"), "Web UI: https://127.0.0.1:")
+	wantPrinted(t, u.Run(t, "", "login", "--show"), dev.AwaitLog(t, `Web UI: http://\w+\.localhost:\d+\n`)[0])
 	u.Run(t, "", "dev").WantCode(t, 2).WantStderr(t, "already running")
 	u.Run(t, "", "logout").WantCode(t, 2).WantStderr(t, "stop hearth dev first")
 	u.Run(t, "swordfish", "secret", "set", "DB").WantCode(t, 0)
@@ -63,6 +63,7 @@ func TestDev_SurvivesItsLeaderAndStopsWhenKilled(t *testing.T) {
 	leader, _ := strconv.Atoi(dev.AwaitLog(t, `kill -9 (\d+)`)[1])
 	e2e.OpenProc(t, leader).Kill9(t)
 	u.Run(t, "", "submit", "--wait", "--", "true").WantCode(t, 0)
+	e2e.RunTool(t, "", "curl", "-sSf", "--noproxy", "*", dev.AwaitLog(t, `Web UI: (\S+)`)[1])
 	dev.AwaitLog(t, `master-\d runs again`)
 	e2e.Eventually(t, e2e.SettleWithin, "the cluster is healthy", func() string {
 		if out := u.Run(t, "", "status").Stdout; !strings.Contains(out, "is healthy") {

@@ -117,6 +117,7 @@ func masterEndpoints(m *masterd.Master) localcluster.Endpoints {
 		ID: string(m.ID()), PID: os.Getpid(),
 		GRPC: m.GRPCAddr(), Raft: m.RaftAddr(), Serf: m.SerfAddr(), HTTP: m.HTTPAddr(),
 		Spark: m.SparkAddr(), SparkREST: m.SparkRESTAddr(), SparkConnect: m.SparkConnectAddr(),
+		SparkProxy: m.SparkProxyAddr(),
 	}
 }
 

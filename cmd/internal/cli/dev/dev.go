@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/cmd/internal/demo"
+	"github.com/hearthd/hearth/cmd/internal/devweb"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
@@ -102,8 +103,18 @@ func runDev(ctx context.Context, s cmdutil.Streams, conf demo.Config, reset bool
 	if err != nil {
 		return demoError(ctx, err)
 	}
+	web, err := devweb.Listen(ctx, conf.FirstPort)
+	if err != nil {
+		return cmdutil.Usagef("dev: %v; choose other ports with --port", err)
+	}
+	defer web.Close()
+	conf.WebURL = web.URL()
 	return demoError(ctx, demo.RunDev(ctx, conf, reset, func(c *demo.Cluster, operatorTLS string) error {
-		if err := operator.LogInToDev(ctx, s, operatorTLS, loginOf(c)); err != nil {
+		file := loginOf(c, web.URL())
+		if err := operator.LogInToDev(ctx, s, operatorTLS, &file); err != nil {
+			return err
+		}
+		if err := web.Start(webTarget(s, c, operatorTLS, file.Token)); err != nil {
 			return err
 		}
 		printReady(s, c, advice)
@@ -128,12 +139,12 @@ func lockLogin(ctx context.Context, login config.DevLogin) (*flock.Flock, error)
 }
 
 // loginOf returns a login without its CA and token.
-func loginOf(c *demo.Cluster) loginfile.File {
-	// The addresses are those of a standby, if there is one, so that they still work when the user kills the leader.
+func loginOf(c *demo.Cluster, webURL string) loginfile.File {
+	// Notebooks use a standby, if there is one, so that they still work when the user kills the leader.
 	standby := c.Masters[max(0, slices.IndexFunc(c.Masters, func(m demo.Master) bool { return !m.Leader }))]
 	login := loginfile.File{
 		User: client.UserName(), Role: model.RoleOperator,
-		Connect: standby.SparkConnect, Web: "https://" + standby.HTTP,
+		Connect: standby.SparkConnect, Web: webURL,
 	}
 	if model.ValidTokenName(login.User) != nil {
 		login.User = "dev"
@@ -142,6 +153,15 @@ func loginOf(c *demo.Cluster) loginfile.File {
 		login.Masters = append(login.Masters, m.GRPC)
 	}
 	return login
+}
+
+func webTarget(s cmdutil.Streams, c *demo.Cluster, operatorTLS string, token model.Secret) devweb.Cluster {
+	target := devweb.Cluster{Token: token, InWSL: config.Getenv(s.Env, "WSL_DISTRO_NAME") != ""}
+	target.CAFile, _, _ = config.TLS{Dir: operatorTLS}.Paths()
+	for _, m := range c.Masters {
+		target.Web, target.SparkProxy = append(target.Web, m.HTTP), append(target.SparkProxy, m.SparkProxy)
+	}
+	return target
 }
 
 func printReady(s cmdutil.Streams, c *demo.Cluster, advice []string) {

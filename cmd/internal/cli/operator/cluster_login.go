@@ -61,7 +61,8 @@ func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clu
 
 // LogInToDev stores the login of `hearth dev`, and prints how to use it. file needs no CA and no token, because both
 // come from operatorTLS, a certificate directory that has the operator's role.
-func LogInToDev(ctx context.Context, s cmdutil.Streams, operatorTLS string, file loginfile.File) error {
+// It adds the CA and the token to file.
+func LogInToDev(ctx context.Context, s cmdutil.Streams, operatorTLS string, file *loginfile.File) error {
 	f, dir := loginFlags{timeout: cmdutil.DefaultTimeout}, config.FindDevLogin(s.Env).Dir
 	caFile, _, _ := config.TLS{Dir: operatorTLS}.Paths()
 	ca, err := os.ReadFile(caFile)
@@ -69,10 +70,10 @@ func LogInToDev(ctx context.Context, s cmdutil.Streams, operatorTLS string, file
 		return err
 	}
 	file.CA = string(ca)
-	if err := f.addToken(ctx, s, dir, operatorTLS, &file); err != nil {
+	if err := f.addToken(ctx, s, dir, operatorTLS, file); err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
-	return f.logInWith(ctx, s, dir, file)
+	return f.logInWith(ctx, s, dir, *file)
 }
 
 // addToken gives file an operator's token: that of the login in dir, or else one that the certificate in tlsDir

@@ -30,7 +30,10 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster 
 	var text strings.Builder
 	p := loginfile.ReadProfile(dir)
 	if url := cmdutil.WebURL(login, cluster); url != "" {
-		fmt.Fprintf(&text, "\nWeb UI: %s (paste the token in %s)\n", url, login.TokenFile)
+		if strings.HasPrefix(url, "https:") { // the link of hearth dev needs no token
+			url += " (paste the token in " + login.TokenFile + ")"
+		}
+		fmt.Fprintf(&text, "\nWeb UI: %s\n", url)
 	}
 	if p.Role != model.RoleViewer {
 		text.WriteString("A first job: hearth submit --private-dir --follow -- hostname\n\n")
