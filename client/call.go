@@ -81,6 +81,7 @@ type call struct {
 func (c *Client) loop(ctx context.Context, f *LeaderFinder, k call) error {
 	t := attemptHistory{what: k.what, readOnly: k.readOnly}
 	addr, start := f.Next(), time.Now()
+	var down outage
 	for attempt := 0; ; attempt++ {
 		timeout := k.timeout
 		if k.failFast && attempt < len(f.Seeds()) {
@@ -113,6 +114,10 @@ func (c *Client) loop(ctx context.Context, f *LeaderFinder, k call) error {
 			return fmt.Errorf("%s: %w: %s: %w", k.what, model.ErrUnauthenticated, addr, fix)
 		}
 		c.log.Debug("retrying request", "call", k.what, "master", addr, "err", err)
+		unreachable := down.record(addr, err, took, len(f.Seeds()))
+		if unreachable && c.onUnreachable != nil && ctx.Err() == nil {
+			c.onUnreachable()
+		}
 		if took >= k.timeout {
 			k.timeout = max(k.timeout, min(2*k.timeout, maxAttemptTimeout))
 		}

@@ -64,6 +64,8 @@ type Client struct {
 	unwatch func()
 	warned  sync.Once // that the token expires soon
 
+	onUnreachable func() // may be nil
+
 	mu    sync.Mutex
 	rnd   *rand.Rand
 	conns map[string]*rpc.Conn
