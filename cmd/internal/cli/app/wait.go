@@ -39,7 +39,9 @@ unknown, as that of Spark in client mode is. The wait includes all retries.
 		defer func() { _ = c.Close() }()
 		ctx, cancel := flags.WaitContext(cmd)
 		defer cancel()
-		job, err := c.Job(ctx, api.JobRequest{ID: args[0]})
+		lookupCtx, cancelLookup := flags.RequestContext(cmd)
+		defer cancelLookup()
+		job, err := c.Job(lookupCtx, api.JobRequest{ID: args[0]})
 		if err != nil {
 			return faultCode(!errors.Is(err, model.ErrNotFound), markUnreachable(err))
 		}
