@@ -50,7 +50,7 @@ func OpenWithToken(
 	}
 	cfg.Driver, cfg.Attempt = DriverFromEnv(env)
 	c, err := New(cfg)
-	if err != nil || source == nil || conf.Login { // the next login may be to another cluster
+	if err != nil || source == nil || conf.Cluster != "" { // after a logout, the name may mean another cluster
 		return c, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -76,8 +76,8 @@ type ClientConfig struct {
 	TLS     TLS
 	// TokenFile is the optional path of the user's access token. See ReadToken.
 	TokenFile string
-	// Login is set if LoadClient took the cluster from the stored login; see SaveLogin.
-	Login bool
+	// Cluster is the name of the login from which LoadClient took the other fields, or empty; see Logins.
+	Cluster string
 }
 
 // Network holds a daemon's listen and advertise addresses.
@@ -423,11 +423,6 @@ func DefaultWorker() WorkerConfig {
 		},
 		Log: Log{Level: "info", Format: LogFormatText},
 	}
-}
-
-// DefaultClient returns the defaults of client commands: the master on loopback.
-func DefaultClient() ClientConfig {
-	return ClientConfig{Masters: []string{defaultMasterAddress()}}
 }
 
 func defaultMasterAddress() string {

@@ -4,28 +4,15 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"os"
-	"path/filepath"
 
 	"github.com/gofrs/flock"
 )
 
-// DevLogin locates the login to the cluster of `hearth dev`. That login lies beside the stored one, and commands
-// prefer it only while a process holds the lock. So a crash of `hearth dev` leaves nothing to clean up.
-type DevLogin struct {
-	// Dir is like LoginDir. Both paths are empty if that is.
-	Dir, LockFile string
-}
+// DevCluster is the name of the login that `hearth dev` stores.
+const DevCluster = "dev"
 
-// FindDevLogin returns the paths for a user's environment.
-func FindDevLogin(env []string) DevLogin {
-	stored := LoginDir(env)
-	if stored == "" {
-		return DevLogin{}
-	}
-	parent := filepath.Dir(stored)
-	name := "dev-" + machineTag() // hosts may share a home directory, but not a loopback address
-	return DevLogin{Dir: filepath.Join(parent, name), LockFile: filepath.Join(parent, name+".lock")}
-}
+// DevLockFile returns the file that `hearth dev` locks while it runs, or "" for the zero value.
+func (l Logins) DevLockFile() string { return l.path("dev-" + machineTag() + ".lock") }
 
 // machineTag identifies this machine. Unlike the host name, it does not change when a laptop joins another network.
 // It is a hash, because machine-id(5) asks programs not to reveal the ID.
@@ -40,9 +27,10 @@ func machineTag() string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// Running reports whether `hearth dev` holds the lock. It holds a shared lock for a moment itself.
-func (d DevLogin) Running() bool {
-	lock := flock.New(d.LockFile, flock.SetFlag(os.O_RDONLY))
+// DevRunning reports whether `hearth dev` holds its lock. It holds a shared lock for a moment itself. The result is
+// for messages, and must never choose a cluster.
+func (l Logins) DevRunning() bool {
+	lock := flock.New(l.DevLockFile(), flock.SetFlag(os.O_RDONLY))
 	defer func() { _ = lock.Close() }()
 	free, err := lock.TryRLock()
 	return err == nil && !free

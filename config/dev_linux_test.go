@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-func TestFindDevLogin_SurvivesANewHostName(t *testing.T) {
+func TestLogins_DevSurvivesANewHostName(t *testing.T) {
 	env := []string{"HOME=/home/ann"}
-	before := FindDevLogin(env)
+	before := FindLogins(env).Dir(DevCluster)
 	runtime.LockOSThread() // never unlocked, so the thread and its namespace end with the test
 	if err := syscall.Unshare(syscall.CLONE_NEWUTS); err != nil {
 		t.Skip("needs root")
@@ -16,7 +16,7 @@ func TestFindDevLogin_SurvivesANewHostName(t *testing.T) {
 	if err := syscall.Sethostname([]byte("guest-wifi-17")); err != nil {
 		t.Fatal(err)
 	}
-	if after := FindDevLogin(env); after != before {
+	if after := FindLogins(env).Dir(DevCluster); after != before {
 		t.Errorf("got %+v, want %+v", after, before)
 	}
 }

@@ -51,7 +51,7 @@ func BindWorkerFlags(fs *pflag.FlagSet) {
 
 // BindClientFlags defines the flags of a client command; LoadClient reads them.
 func BindClientFlags(fs *pflag.FlagSet) {
-	c := DefaultClient()
+	var c ClientConfig
 	bindFlags(fs, clientKeys(&c))
 }
 

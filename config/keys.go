@@ -13,6 +13,9 @@ import (
 // in HEARTH_CONFIG_NETWORK_GRPC_PORT.
 const EnvPrefix = "HEARTH_CONFIG_"
 
+// EnvCluster holds the name of the login that clients use.
+const EnvCluster = "HEARTH_CLUSTER"
+
 // EnvMasters holds a comma-separated list of masters for clients.
 const EnvMasters = "HEARTH_MASTERS"
 
@@ -273,6 +276,9 @@ func accountKeys(w *Worker) []key {
 // clientKeys binds every key of a client command to c.
 func clientKeys(c *ClientConfig) []key {
 	keys := []key{{
+		section: "client", name: "cluster", flag: "cluster", env: EnvCluster,
+		usage: "name of a cluster that you are logged in to (default: the current one)", value: stringValue(&c.Cluster),
+	}, {
 		section: "client", name: "masters", flag: "masters", env: EnvMasters,
 		usage: "gRPC addresses of one or more masters", value: addressesValue(&c.Masters, DefaultMasterGRPCPort),
 	}}

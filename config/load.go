@@ -95,40 +95,42 @@ func (c WorkerConfig) defaultWorkDir() string {
 	return dir + "-work"
 }
 
-// LoadClient is LoadMaster for a client command. HEARTH_MASTERS sets the masters
-// too, and HEARTH_CONFIG_CLIENT_MASTERS takes precedence over it. Without TLS settings, it uses the
-// stored login, unless other masters are named or env is that of a cluster-mode driver.
+// LoadClient is LoadMaster for a client command. The first of these chooses the cluster:
+//
+//  1. The name of a login. The flag --cluster overrides the client's variables, and other contradictions are errors.
+//  2. TLS settings, which use no login.
+//  3. The addresses of masters, with the login that has all of them, if any.
+//  4. The current login.
+//
+// Without any of them, it returns an error.
 func LoadClient(path string, env []string, flags *pflag.FlagSet) (ClientConfig, []string, error) {
-	return loadClient(path, env, flags, DevLogin{})
-}
-
-// LoadCLI is like LoadClient, but prefers a running `hearth dev` to the stored login. It is for programs that show
-// the warning about that to their user.
-func LoadCLI(path string, env []string, flags *pflag.FlagSet) (ClientConfig, []string, error) {
-	return loadClient(path, env, flags, FindDevLogin(env))
-}
-
-func loadClient(path string, env []string, flags *pflag.FlagSet, dev DevLogin) (ClientConfig, []string, error) {
 	src, err := readFile(path)
 	if err != nil {
 		return ClientConfig{}, nil, err
 	}
-	c := DefaultClient()
+	var c ClientConfig
 	l := newLoader(clientKeys(&c))
+	if flags != nil && flags.Changed("cluster") { // the variables may have another cluster's addresses and token
+		env = withoutVariables(env, l.keys)
+	}
 	l.load(src, path, env, flags)
 	v := &validator{sources: l.sources}
-	v.client(&c)
+	v.clientTLS(c.TLS)
+	// An empty list, as from an unset shell variable, must not mean the current cluster.
+	malformed := slices.ContainsFunc(l.problems, func(p Problem) bool { return p.Field == "client.masters" })
+	if l.sources["client.masters"] != "" && !malformed {
+		v.clientMasters(c.Masters)
+	}
 	if err := asError(append(l.problems, v.problems...)); err != nil {
+		return ClientConfig{}, nil, err
+	}
+	if err := c.chooseCluster(env, l.sources); err != nil {
 		return ClientConfig{}, nil, err
 	}
 	if c.TokenFile == "" {
 		c.TokenFile = findToken(c.TLS)
 	}
-	warnings, err := c.useLogin(env, dev, l.sources["client.masters"] != "")
-	if err != nil {
-		return ClientConfig{}, nil, err
-	}
-	return c, append(v.warnings, warnings...), nil
+	return c, v.warnings, nil
 }
 
 // abs makes a path absolute, so that logs show it in full and a later chdir does not affect it.

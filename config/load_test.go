@@ -290,7 +290,7 @@ func TestLoadClient_Masters(t *testing.T) {
 		fs   *pflag.FlagSet
 		want []string
 	}{
-		{"on loopback by default", nil, nil, []string{"127.0.0.1:7070"}},
+		{"on loopback by default with TLS", []string{"HEARTH_TLS_DIR=tls"}, nil, []string{"127.0.0.1:7070"}},
 		{"in HEARTH_MASTERS", []string{"HEARTH_MASTERS=a,b:1"}, flags(), []string{"a:7070", "b:1"}},
 		{"long variable overrides short", []string{"HEARTH_CONFIG_CLIENT_MASTERS=c", "HEARTH_MASTERS=a"}, flags(), []string{"c:7070"}},
 		{"flag overrides environment", []string{"HEARTH_MASTERS=a"}, flags("--masters", "d,e"), []string{"d:7070", "e:7070"}},

@@ -1,12 +1,13 @@
 package config
 
 import (
-	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,62 +16,151 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Files of a stored login, besides the CA and the token.
 const (
+	loginsName  = "clusters" // has one directory for each login
+	currentName = "login"    // a symbolic link to the directory of the current login
+
+	// Files of a login, besides the CA and the token.
 	loginMastersName = "masters" // one address per line
 	tlsRevokedName   = "revoked.pem"
 )
 
-// LoginDir returns the directory of the stored login, below XDG_CONFIG_HOME or HOME. It returns "" if
-// env has neither.
-func LoginDir(env []string) string {
-	switch vars := variables(env); {
-	case filepath.IsAbs(vars["XDG_CONFIG_HOME"]):
-		return filepath.Join(vars["XDG_CONFIG_HOME"], "hearth", "login")
-	case filepath.IsAbs(vars["HOME"]):
-		return filepath.Join(vars["HOME"], ".config", "hearth", "login")
+var clusterName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,127}$`)
+
+// CheckClusterName returns an error unless name can be that of a login. Such a name needs no quotes in a shell.
+func CheckClusterName(name string) error {
+	if !clusterName.MatchString(name) {
+		return choiceError("cluster name %q: must have letters, digits, '-', '.' and '_', "+
+			"and begin with a letter or digit", clip(name))
 	}
-	return ""
+	return nil
 }
 
-// ReadLogin returns the login in dir, or the zero value if there is none that this user may read. The
-// error is an *Error.
-func ReadLogin(dir string) (ClientConfig, error) {
-	if dir == "" {
-		return ClientConfig{}, nil
+// Logins are a user's stored logins, like the contexts of kubectl and Docker. Each has the name of its cluster, and
+// at most one is current. The zero value has no logins, and cannot store any.
+type Logins struct{ dir string }
+
+// FindLogins returns the logins below XDG_CONFIG_HOME or HOME, or the zero value if env has neither.
+func FindLogins(env []string) Logins {
+	switch vars := variables(env); {
+	case filepath.IsAbs(vars["XDG_CONFIG_HOME"]):
+		return Logins{filepath.Join(vars["XDG_CONFIG_HOME"], "hearth")}
+	case filepath.IsAbs(vars["HOME"]):
+		return Logins{filepath.Join(vars["HOME"], ".config", "hearth")}
 	}
-	path := filepath.Join(dir, loginMastersName)
-	text, err := readRegular(path, MaxFileBytes)
+	return Logins{}
+}
+
+// path returns "", which names no file, for the zero value.
+func (l Logins) path(name string) string {
+	if l.dir == "" {
+		return ""
+	}
+	return filepath.Join(l.dir, name)
+}
+
+// Dir returns the directory of a login, which need not exist. name must pass CheckClusterName.
+func (l Logins) Dir(name string) string { return l.path(loginPath(name)) }
+
+func loginPath(name string) string {
+	if name == DevCluster {
+		name += "@" + machineTag() // hosts may share a home directory, but not a loopback address
+	}
+	return filepath.Join(loginsName, name)
+}
+
+// loginName is the inverse of loginPath.
+func loginName(path string) string {
+	name, _, _ := strings.Cut(filepath.Base(path), "@")
+	return name
+}
+
+// All returns the logins that can be read, sorted by name.
+func (l Logins) All() (all []ClientConfig) {
+	entries, _ := os.ReadDir(l.path(loginsName)) // it is missing before the first login
+	for _, e := range entries {
+		login, err := l.Read(loginName(e.Name()))
+		if err == nil && filepath.Base(login.LoginDir()) == e.Name() { // not the dev cluster of another host
+			all = append(all, login)
+		}
+	}
+	return all
+}
+
+// Read returns a login. The error is an *Error.
+func (l Logins) Read(name string) (ClientConfig, error) {
+	if err := CheckClusterName(name); err != nil {
+		return ClientConfig{}, err
+	}
+	text, err := readRegular(l.path(filepath.Join(loginPath(name), loginMastersName)), MaxFileBytes)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ENOTDIR):
-		return ClientConfig{}, nil
+	case errors.Is(err, fs.ErrNotExist) && name == DevCluster:
+		return ClientConfig{}, choiceError("this machine has no cluster dev: start it with `hearth dev`, " +
+			"or switch with `hearth cluster use NAME`")
+	case errors.Is(err, fs.ErrNotExist):
+		return ClientConfig{}, choiceError("you have no login to a cluster named %s: "+
+			"see `hearth cluster list`, or run `hearth login FILE`", name)
 	case err != nil:
-		return ClientConfig{}, &Error{Problems: []Problem{{Source: path, Rule: err.Error() + "; run hearth logout"}}}
+		return ClientConfig{}, choiceError("the login in %s: %v; log in again", l.Dir(name), err)
 	}
+	dir := l.Dir(name)
 	return ClientConfig{
-		Masters: strings.Fields(string(text)), TLS: TLS{CAFile: filepath.Join(dir, tlsCAName)},
-		TokenFile: filepath.Join(dir, tokenName), Login: true,
+		Cluster: name, Masters: strings.Fields(string(text)),
+		TLS: TLS{CAFile: filepath.Join(dir, tlsCAName)}, TokenFile: filepath.Join(dir, tokenName),
 	}, nil
 }
 
-// SaveLogin replaces the login in dir. It copies caFile and the revocation list next to it, if any.
-// Only the user can read the files.
-func SaveLogin(dir string, masters []string, caFile string, token model.Secret) error {
+// Current returns the name of the current login, or "" if there is none that this user may read.
+func (l Logins) Current() string {
+	target, err := os.Readlink(l.path(currentName))
+	if err != nil {
+		return ""
+	}
+	return loginName(target)
+}
+
+// Use atomically makes a login the current one.
+func (l Logins) Use(name string) error {
+	if _, err := l.Read(name); err != nil {
+		return err
+	}
+	temp, link := l.path("."+currentName+rand.Text()), l.path(currentName)
+	if err := os.Symlink(loginPath(name), temp); err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(temp) }()
+	err := os.Rename(temp, link)
+	if errors.Is(err, syscall.EEXIST) {
+		return fmt.Errorf("%s must be a symbolic link to the current login: remove that directory", link)
+	}
+	return err
+}
+
+// Save creates or renews a login. It copies caFile and the revocation list next to it, if any. Only the user can read
+// the files, and commands that run during a renewal find all of them.
+//
+// The login becomes current only if no other is, because scripts that are running rely on the current cluster.
+func (l Logins) Save(name string, masters []string, caFile string, token model.Secret) error {
+	if err := CheckClusterName(name); err != nil {
+		return err
+	}
+	dir := l.Dir(name)
 	ca, err := os.ReadFile(caFile)
 	if err != nil {
 		return err
 	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
 	revoked, err := os.ReadFile(filepath.Join(filepath.Dir(caFile), tlsRevokedName))
-	if old, _ := os.ReadFile(filepath.Join(dir, tlsCAName)); errors.Is(err, fs.ErrNotExist) && slices.Equal(old, ca) {
-		revoked, err = os.ReadFile(filepath.Join(dir, tlsRevokedName)) // still applies
+	oldCA, _ := os.ReadFile(filepath.Join(dir, tlsCAName))
+	if errors.Is(err, fs.ErrNotExist) && !slices.Equal(oldCA, ca) { // with the same CA, the stored list still applies
+		err = os.Remove(filepath.Join(dir, tlsRevokedName))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// The masters are written last, so that a failure cannot pair a token with another cluster.
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
-		return err
-	}
+	// The masters are written last, because a login exists from then on.
 	for _, f := range []struct{ name, text string }{
 		{tlsCAName, string(ca)},
 		{tlsRevokedName, string(revoked)},
@@ -84,49 +174,25 @@ func SaveLogin(dir string, masters []string, caFile string, token model.Secret) 
 			return fmt.Errorf("write %s: %w", f.name, err)
 		}
 	}
-	return nil
+	if current := l.Current(); current != "" && current != name {
+		return nil
+	}
+	return l.Use(name)
 }
 
-// useLogin completes c from the login of a running `hearth dev`, or else from the stored one. A token goes only to
-// its masters, verified by its CA. A cluster-mode driver can have its owner's home directory, but keeps its own
-// credential.
-func (c *ClientConfig) useLogin(env []string, dev DevLogin, mastersNamed bool) (warnings []string, err error) {
-	if c.TLS.Enabled() || variables(env)["HEARTH_DRIVER_ID"] != "" {
-		return nil, nil
+// Remove deletes a login, even a corrupt one. If it was current, no login is current afterwards.
+func (l Logins) Remove(name string) error {
+	if err := CheckClusterName(name); err != nil {
+		return err
 	}
-	stored, storedErr := ReadLogin(LoginDir(env))
-	if dev.Running() {
-		login, _ := ReadLogin(dev.Dir) // `hearth dev` is about to replace a login that cannot be read
-		if !login.Login && !mastersNamed {
-			return nil, errors.New("hearth dev is still starting: wait until it says that the cluster is ready")
-		}
-		if stored.Login && !mastersNamed {
-			warnings = []string{"using hearth dev; for your other cluster, add --masters " +
-				strings.Join(stored.Masters, ",")}
-		}
-		if c.adopt(login, mastersNamed) {
-			return warnings, nil
-		}
+	if l.Current() == name {
+		return errors.Join(os.RemoveAll(l.Dir(name)), os.Remove(l.path(currentName)))
 	}
-	c.adopt(stored, mastersNamed)
-	return nil, storedErr
+	if _, err := os.Stat(l.Dir(name)); err != nil {
+		return choiceError("you have no login to a cluster named %s: see `hearth cluster list`", name)
+	}
+	return os.RemoveAll(l.Dir(name))
 }
 
-// adopt completes c from a login, unless there is none or c names other masters. It reports whether it has done so.
-func (c *ClientConfig) adopt(login ClientConfig, mastersNamed bool) bool {
-	if !login.Login {
-		return false
-	}
-	if mastersNamed {
-		if slices.ContainsFunc(c.Masters, func(addr string) bool { return !slices.Contains(login.Masters, addr) }) {
-			return false
-		}
-		login.Masters = c.Masters
-	}
-	login.TokenFile = cmp.Or(c.TokenFile, login.TokenFile)
-	*c = login
-	return true
-}
-
-// LoginDir returns the directory of the login that c comes from. It requires c.Login.
+// LoginDir returns the directory of the login that c comes from. It requires c.Cluster.
 func (c *ClientConfig) LoginDir() string { return filepath.Dir(c.TLS.CAFile) }

@@ -12,7 +12,7 @@ const sourceDefault = "default"
 // Problem is a single configuration error.
 type Problem struct {
 	// Source is where the value came from: "file:line", the name of an
-	// environment variable, "--flag" or "default".
+	// environment variable, "--flag" or "default". It is empty if Rule is the whole message.
 	Source string
 	// Field is the key with its section, such as "network.grpc_port"; empty when
 	// the problem is not about one key (bad syntax).
@@ -26,8 +26,10 @@ type Problem struct {
 // String returns the problem on one line.
 func (p Problem) String() string {
 	var b strings.Builder
-	b.WriteString(p.Source)
-	b.WriteString(": ")
+	if p.Source != "" {
+		b.WriteString(p.Source)
+		b.WriteString(": ")
+	}
 	if p.Field != "" {
 		b.WriteString(p.Field)
 		if p.Value != "" {

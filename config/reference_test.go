@@ -35,7 +35,7 @@ func reference(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, w, c := DefaultMaster(), DefaultWorker(), DefaultClient()
+	m, w, c := DefaultMaster(), DefaultWorker(), ClientConfig{}
 	var b strings.Builder
 	b.Write(head)
 	for _, kind := range []struct {

@@ -88,7 +88,7 @@ func TestLoadClient_FindsToken(t *testing.T) {
 	put(beside, 0o600)
 	find(beside, secure...)
 	find(named, append(secure, "HEARTH_TOKEN_FILE="+named)...)
-	find("", "HOME="+home) // without TLS
+	find("", "HOME="+home, "HEARTH_MASTERS=a") // without TLS
 	if err := os.Chmod(beside, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -125,11 +125,19 @@ func inside(dir, path string) bool {
 }
 
 func (v *validator) client(c *ClientConfig) {
-	if len(c.Masters) == 0 {
+	v.clientMasters(c.Masters)
+	v.clientTLS(c.TLS)
+}
+
+func (v *validator) clientMasters(masters []string) {
+	if len(masters) == 0 {
 		v.bad("client.masters", "", "must list at least one master")
 	}
-	if c.TLS != (TLS{CAFile: c.TLS.CAFile}) {
-		v.tls(c.TLS)
+}
+
+func (v *validator) clientTLS(tls TLS) {
+	if tls != (TLS{CAFile: tls.CAFile}) {
+		v.tls(tls)
 	}
 }
 

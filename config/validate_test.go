@@ -21,7 +21,7 @@ func TestValidate_Defaults(t *testing.T) {
 	if err := w.Validate(); err != nil {
 		t.Errorf("worker: got %v, want none", err)
 	}
-	if err := DefaultClient().Validate(); err != nil {
+	if err := (ClientConfig{Masters: w.Worker.Masters}).Validate(); err != nil {
 		t.Errorf("client: got %v, want none", err)
 	}
 }
@@ -67,7 +67,7 @@ func TestValidate_OtherAddressesNeedTLSAndGossipKey(t *testing.T) {
 }
 
 func TestKeys_UniqueNames(t *testing.T) {
-	m, w, c := DefaultMaster(), DefaultWorker(), DefaultClient()
+	m, w, c := DefaultMaster(), DefaultWorker(), ClientConfig{}
 	for _, keys := range [][]key{masterKeys(&m), workerKeys(&w), clientKeys(&c)} {
 		seen := make(map[string]int)
 		for _, k := range keys {

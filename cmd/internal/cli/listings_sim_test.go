@@ -62,6 +62,8 @@ func TestSimListings_FitAndHaveAllFormats(t *testing.T) {
 	gossipKey := make([]byte, 32)
 	runTeam(t, 1, func(t *testing.T, x team) {
 		x.addLongRows(gossipKey)
+		x.s.Env = append(x.s.Env, "HOME="+t.TempDir())
+		storeDeadLogin(t, x.s, longQueue)
 		t.Chdir(x.ca.Issue(t, tlsconf.RoleMaster, "ip-10-100-200-123.eu-central-1.compute.internal", time.Hour))
 		longPath := strings.Repeat("./", 24) + "cert.pem"
 		variants := map[string][]string{"job list": {"", "--all"}, "usage": {"", "--by job", "--by queue"}, "operator ca show": {longPath}}
@@ -69,7 +71,7 @@ func TestSimListings_FitAndHaveAllFormats(t *testing.T) {
 		whole := map[string]string{
 			"job list": "_eu.py", "queue list": longQueue, "secret list": longSecret, "schedule list": longSchedule, "user list": longUser,
 			"group list": longGroup, "webhook list": longWebhook, "spark connect list": longUser, "settings get": longSetting, "operator ca show": longPath,
-			"operator audit": "create submitter token",
+			"operator audit": "create submitter token", "cluster list": longQueue,
 		}
 		milliseconds := regexp.MustCompile(`\d\d:\d\d\.\d|\b\d{12,13}\s|\d\.\d{3}s`)
 		for _, cmd := range listings() {

@@ -29,6 +29,7 @@ func Main(args []string, s cmdutil.Streams) int {
 }
 
 func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
+	s = s.ForCommand()
 	root := Tree(s) //nolint:contextcheck // commands get the context from ExecuteContext
 	root.SetArgs(args)
 	var helpErr error // cobra's help function cannot return one
@@ -57,7 +58,7 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 		if !responded && errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
 			_, _ = fmt.Fprintln(s.Err, "hearth: no response from any master; "+
 				"check that they are running and reachable. "+
-				"To select a cluster, use `hearth login FILE`, or --masters and, with TLS, --tls-dir")
+				"To choose another cluster, run `hearth cluster use NAME`, or add --cluster or --masters")
 		}
 	}
 	return code

@@ -33,7 +33,7 @@ func TestSimPages_LongLabelsBreakNoCommand(t *testing.T) {
 				t.Fatalf("submit: exit code %d", code)
 			}
 		}
-		x.want("status", 0, "and 1040 more (hearth job list)")
+		x.want("status", 0, "and 1040 more (hearth job list --masters '"+x.addr+"')")
 		if got := len(runJSON[api.JobsResponse](x.simCLI, "job", "list").Jobs); got != drivers {
 			t.Errorf("job list has %d jobs, want %d", got, drivers)
 		}

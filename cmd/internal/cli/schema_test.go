@@ -30,6 +30,8 @@ var jsonOutputs = []struct {
 	{"job show --submission", api.SubmissionView{}},
 	{"job show --url", app.JobURLView{}},
 	{"spark connect start, spark connect restart", app.ConnectStartedView{}},
+	{"cluster current", operator.CurrentClusterView{}},
+	{"cluster list", operator.LoginsView{}},
 	{"job list", api.JobsResponse{}},
 	{"operator audit", operator.AuditView{}},
 	{"operator audit -f, for each line", api.AuditView{}},

@@ -26,6 +26,7 @@ func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
 		c.StartMasters(1)
 		m := c.Settled(20 * time.Second)
 		s := newSimCLI(t, c, m)
+		s.s.Env = append(s.s.Env, config.EnvMasters+"="+s.addr)
 		spark := func(master, line string, want int) string {
 			t.Helper()
 			var out strings.Builder
@@ -47,8 +48,8 @@ func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
 		if got := spark(m.SparkAddr(), "--status "+id, cmdutil.ExitOK); !strings.Contains(got, string(driverstate.Killed)) {
 			t.Errorf("got %s, want KILLED", got)
 		}
-		if got := spark("192.0.2.1:7077", "file:/app.py", cmdutil.ExitNoLeader); !strings.Contains(got, "192.0.2.1:7070: the hosts of --master") {
-			t.Errorf("got %s, want the origin of the address", got)
+		if got := spark("192.0.2.1:7077", "file:/app.py", cmdutil.ExitUsage); !strings.Contains(got, "is not the chosen cluster") {
+			t.Errorf("got %s, want a refusal", got)
 		}
 	})
 }
@@ -67,7 +68,7 @@ func TestSimSparkSubmit_PrefersTheLocalRelease(t *testing.T) {
 		var out, log strings.Builder
 		streams := newSimCLI(t, c, m).s
 		streams.Out, streams.Err = &out, &log
-		streams.Env = append(streams.Env, "SPARK_HOME="+sparktest.Home(t, "2.12-3.4.4"))
+		streams.Env = append(streams.Env, config.EnvMasters+"="+m.GRPCAddr(), "SPARK_HOME="+sparktest.Home(t, "2.12-3.4.4"))
 		execute(t.Context(), strings.Fields("spark submit --detach --master spark://"+m.SparkAddr()+" file:/app.py"), streams)
 		d, ok := c.View().Job(model.JobID(strings.TrimSpace(out.String())))
 		if !ok || d.Spec.Require["spark/3.5"] == "" || !strings.Contains(log.String(), "no worker has Spark 3.4") {

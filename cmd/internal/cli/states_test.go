@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -45,6 +46,7 @@ type simCLI struct {
 func newSimCLI(t *testing.T, c *testcluster.Cluster, m *testcluster.Master) *simCLI {
 	s := &simCLI{t: t, c: c, addr: m.GRPCAddr(), seen: make(map[string]map[string]bool), over: make(map[string]bool)}
 	s.s.In, s.s.Env, s.s.Dialer = strings.NewReader(""), []string{"HOME=/nonexistent"}, c.Net.Host("operator").Dial
+	s.s.Err = io.Discard
 	return s
 }
 

@@ -184,7 +184,7 @@ func TestSimUser_InterruptedRemovalResumes(t *testing.T) {
 		streams := x.s
 		streams.Out, streams.Err = io.Discard, &out
 		code := execute(ctx, []string{"user", "remove", "zoe", "--yes", "--masters", x.addr}, streams)
-		if code == 0 || !strings.Contains(out.String(), "run hearth user remove zoe again") {
+		if code == 0 || !strings.Contains(out.String(), "run hearth user remove --masters '"+x.addr+"' zoe again") {
 			t.Errorf("got exit code %d, want a failure with the fix:\n%s", code, &out)
 		}
 		zoe.want("job list", cmdutil.ExitRejected)

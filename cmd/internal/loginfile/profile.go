@@ -17,6 +17,8 @@ type Profile struct {
 	Role    model.Role `json:"role"`
 	Connect string     `json:"connect"`
 	Web     string     `json:"web"`
+	// ClusterID comes from the masters. It tells a renewal from a login to another cluster of the same name.
+	ClusterID string `json:"cluster_id"`
 }
 
 // ReadProfile returns the profile of the login in dir, or the zero value. A login works without one.

@@ -37,8 +37,8 @@ func TestDev_KeepsItsDataAndLeavesNoProcess(t *testing.T) {
 	wantPrinted(t, u.Run(t, "", "submit", "--name", "first", "--follow", "--", "printenv", "DEV_USER"), u.Home) // so Stop sees jobs
 	u.Run(t, "", "submit", "--service", "--", "sh", "-c", "setsid sleep 600 & sleep 600").WantCode(t, 0)
 
-	master := dev.AwaitLog(t, `logged in to (\S+)`)[1]
-	ca := filepath.Join(config.FindDevLogin(u.Env).Dir, "ca.pem")
+	master := dev.AwaitLog(t, `logged in to dev at (\S+)`)[1]
+	ca := filepath.Join(config.FindLogins(u.Env).Dir(config.DevCluster), "ca.pem")
 	if r := e2e.Hearth(t, "submit", "--masters", master, "--tls-ca-file", ca, "--", "true"); r.Code == 0 || !strings.Contains(r.Stderr, "token") {
 		t.Errorf("a stranger's submission: got %+v, want a refusal", r)
 	}
@@ -49,7 +49,15 @@ func TestDev_KeepsItsDataAndLeavesNoProcess(t *testing.T) {
 	}
 
 	u.Run(t, "", "dev", "--port", "0", "--master-count", "3").WantCode(t, 2).WantStderr(t, "has 1 master", "--reset")
+	if err := config.FindLogins(u.Env).Save("prod", []string{"127.0.0.1:1"}, ca, "token"); err != nil {
+		t.Fatal(err)
+	}
+	u.Run(t, "trial", "secret", "set", "DB").WantCode(t, 3).WantStderr(t, "dev is not running", "hearth cluster use prod")
+	u.Run(t, "", "cluster", "use", "prod").WantCode(t, 0)
 	dev = u.Start(t)
+	wantPrinted(t, u.Run(t, "", "cluster", "current"), "prod")
+	u.Run(t, "", strings.Fields(dev.AwaitLog(t, `A first job: hearth (.*)`)[1])...).WantCode(t, 0)
+	u.Env = append(u.Env, dev.AwaitLog(t, `export (\S+)`)[1])
 	wantPrinted(t, u.Run(t, "", "schedule", "run", "yearly", "--follow"), "length 9")
 	wantPrinted(t, u.Run(t, "", "logs", "first"), u.Home)
 	u.Stop(t, dev, syscall.SIGHUP)
@@ -70,7 +78,7 @@ func TestDev_SurvivesItsLeaderAndStopsWhenKilled(t *testing.T) {
 		}
 		return ""
 	})
-	login, err := config.ReadLogin(config.FindDevLogin(u.Env).Dir)
+	login, err := config.FindLogins(u.Env).Read(config.DevCluster)
 	if err != nil || len(login.Masters) != 3 {
 		t.Fatalf("got the login %+v, %v", login, err)
 	}

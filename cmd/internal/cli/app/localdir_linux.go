@@ -19,7 +19,7 @@ import (
 // worker is expected to have it, as when the user submits from a laptop. If some worker should have it,
 // the others must be skipped instead: one missing mount would otherwise lose a part of the results.
 func dirIsOptional(ctx context.Context, c *cmdutil.Session) bool {
-	if !c.Config.Login || onSharedStorage() {
+	if c.Config.Cluster == "" || onSharedStorage() {
 		return false
 	}
 	if user := loginfile.ReadProfile(c.Config.LoginDir()).User; user != "" && user != client.UserName() {

@@ -108,8 +108,7 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 		return faultCode(pattern != nil, markUnreachable(err))
 	}
 
-	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
-	s = serialized(s)
+	s = serialized(s.Wrap(guardTerminal))
 	noteChosenJob(s.Err, target.text, target.job)
 	if options.follow {
 		stop := reportStalls(ctx, c, s, target.named.id)
@@ -275,7 +274,7 @@ func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOpti
 		chosen.first = p.executors[n-1].ID
 	}
 	out := &logPrinter{c: c, notices: s.Err, tail: o.tail, bare: o.tail.byLines}
-	out.stdout, out.stderr = o.selectStreams(s.Out, s.Err)
+	out.stdout, out.stderr = o.selectStreams(s.Out, cmdutil.Verbatim(s.Err))
 	if o.follow {
 		chosen.allNew = !p.placed
 		v, err := follow(ctx, c, out, p.id, chosen)
@@ -333,7 +332,7 @@ func (l *logPrinter) printAll(
 	if len(list) == 0 {
 		return noProcesses(p, chosen)
 	}
-	l.endLines = len(list) > 1 // the next heading must begin a line
+	l.endLines = len(list) > 1 // the next heading or stream must begin a line
 	for _, e := range list {
 		if len(list) > 1 {
 			_, _ = fmt.Fprintf(headings, "==> %s <==\n", p.describe(e))

@@ -177,7 +177,8 @@ func (f *runFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) err
 	if err := f.options(s, args); err != nil {
 		return err
 	}
-	deps := run.Deps{Stdin: s.In, Stdout: s.Out, Stderr: s.Err, IsTerminal: isTerminal(s.Err)}
+	stderr := cmdutil.Verbatim(s.Err)
+	deps := run.Deps{Stdin: s.In, Stdout: s.Out, Stderr: stderr, IsTerminal: isTerminal(stderr)}
 	if !f.opts.DryRun {
 		c, err := cmdutil.OpenSession(cmd, s, f.file)
 		if err != nil {

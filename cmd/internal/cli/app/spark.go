@@ -18,7 +18,6 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
@@ -92,7 +91,7 @@ With --wait, it waits until the job ends, and exits with the job's exit code.
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return f.explain(f.manage(cmd, s))
+				return f.manage(cmd, s)
 			}
 			defer f.python.close()
 			req, err := f.request(cmd, s, args)
@@ -109,7 +108,7 @@ With --wait, it waits until the job ends, and exits with the job's exit code.
 			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
 				return sparkSpec(ctx, cmd, c, req)
 			}
-			return f.explain(f.send(cmd, s, build))
+			return f.send(cmd, s, build)
 		},
 	}
 	f.bind(cmd)
@@ -193,29 +192,14 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 	if waitByDefault && !f.detach && !cmd.Flags().Changed("wait") {
 		f.wait = true
 	}
-	masters, err := masterHosts(props[masterProperty])
-	if f.cluster.NamesMasters(cmd, s) {
-		if cmd.Flags().Changed("master") {
-			warnf(cmd, "--master has no effect, because --masters, %s, --config or hearth login names the masters",
-				config.EnvMasters)
-		}
-	} else {
-		ps.add(err)
-		f.cluster.FallbackMasters = masters
-	}
+	master := props[masterProperty]
+	_, err := parseSparkURL(master)
+	ps.add(err)
+	f.cluster.Verify = func(ctx context.Context, c *cmdutil.Session) error { return checkSparkURL(ctx, c, master) }
 	for _, key := range []string{masterProperty, deployModeProperty, remoteProperty} {
 		delete(props, key)
 	}
 	return props
-}
-
-// explain adds the origin of the addresses to an error about masters that --master selected.
-func (f *sparkFlags) explain(err error) error {
-	if masters := f.cluster.FallbackMasters; len(masters) > 0 && errors.Is(err, model.ErrUnavailable) {
-		return fmt.Errorf("%w\ntried %s: the hosts of --master or %s, with the default gRPC port",
-			err, strings.Join(masters, ", "), masterProperty)
-	}
-	return err
 }
 
 // manage implements --kill and --status.

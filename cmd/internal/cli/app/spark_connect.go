@@ -189,6 +189,9 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	}
 	//nolint:contextcheck // --wait outlasts the default timeout, which is meant for one request
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		if err := checkSparkURL(ctx, c, req.Properties[masterProperty]); err != nil {
+			return nil, nil, err
+		}
 		maps.Copy(req.Properties, python.properties)
 		resp, err := c.StartConnectServer(ctx, req)
 		if errors.Is(err, model.ErrConflict) {

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,10 +43,7 @@ type sparkOption struct {
 
 func sparkOptions() []sparkOption {
 	return []sparkOption{
-		{
-			"master", masterProperty,
-			"spark://HOST:PORT,...; only the hosts are used, and only if no masters are configured", plainOption,
-		},
+		{"master", masterProperty, "spark://HOST:PORT,...; must be the chosen cluster", plainOption},
 		{"deploy-mode", deployModeProperty, "must be cluster", plainOption},
 		{"remote", remoteProperty, "not supported; use spark-submit for Spark Connect", plainOption},
 		{"driver-cores", "spark.driver.cores", "cores for the driver (default: 1)", plainOption},
@@ -235,24 +230,6 @@ func sparkConfFile(env []string, name string) string {
 		return ""
 	}
 	return filepath.Join(cmp.Or(dir, filepath.Join(home, "conf")), name)
-}
-
-// masterHosts returns the default gRPC addresses of the hosts in a spark:// URL, or nil for other URLs.
-func masterHosts(url string) ([]string, error) {
-	list, ok := strings.CutPrefix(url, "spark://")
-	if !ok {
-		return nil, nil
-	}
-	var addrs []string
-	for entry := range strings.SplitSeq(list, ",") {
-		addr, err := config.HostPort(strings.TrimPrefix(entry, "spark://"), config.DefaultSparkPort)
-		if err != nil {
-			return nil, fmt.Errorf("%s %q: %w", masterProperty, url, err)
-		}
-		host, _, _ := net.SplitHostPort(addr)
-		addrs = append(addrs, net.JoinHostPort(host, strconv.Itoa(config.DefaultMasterGRPCPort)))
-	}
-	return addrs, nil
 }
 
 func warnf(cmd *cobra.Command, format string, args ...any) {

@@ -81,8 +81,11 @@ func TestSparkSubmit_SharedDefaults(t *testing.T) {
 		"conf/spark-env.sh": "# SPARK_DRIVER_MEMORY=2g\nexport SPARK_EXECUTOR_CORES=2",
 	})
 	f, req, stderr := parseSpark(t, "SPARK_HOME=. --num-executors 2 --keytab k --principal p --proxy-user u file:/app.py")
-	if diff := cmp.Diff(map[string]string{"spark.kept": "1"}, req.Properties); diff != "" || f.cluster.FallbackMasters != nil {
-		t.Errorf("masters %v, want none; properties (-want +got):\n%s", f.cluster.FallbackMasters, diff)
+	if diff := cmp.Diff(map[string]string{"spark.kept": "1"}, req.Properties); diff != "" {
+		t.Errorf("properties (-want +got):\n%s", diff)
+	}
+	if err := f.cluster.Verify(t.Context(), nil); err != nil {
+		t.Errorf("got %v, want spark.master=yarn ignored", err)
 	}
 	names := []string{`"other"`, "spark.remote", "SPARK_EXECUTOR_CORES", "--num-executors", "--keytab", "--principal", "--proxy-user"}
 	for _, name := range names {
@@ -117,22 +120,6 @@ func TestSparkSubmit_WarnsOfLocalConfiguration(t *testing.T) {
 		_, _, stderr := parseSpark(t, line+" file:/app.py")
 		if !strings.Contains(stderr, want) || strings.Count(stderr, "warning") != min(len(want), 1) {
 			t.Errorf("%s: got %q, want only %q", line, stderr, want)
-		}
-	}
-}
-
-func TestSparkSubmit_SelectsMasters(t *testing.T) {
-	chdirWith(t, map[string]string{"client.hcl": `client { masters = ["m"] }`})
-	for line, want := range map[string]string{
-		"--master spark://a:7077,[::1]:6066 --deploy-mode cluster": "a:7070 [::1]:7070",
-		"MASTER=spark://a:7077":                            "a:7070",
-		"--master spark://a:7077 --masters 127.0.0.1":      "",
-		"HEARTH_MASTERS=127.0.0.1 --master spark://a:7077": "",
-		"--master spark://a:7077 --config client.hcl":      "",
-	} {
-		f, _, stderr := parseSpark(t, line+" file:/app.py")
-		if got := strings.Join(f.cluster.FallbackMasters, " "); got != want || strings.Contains(stderr, "no effect") != (want == "") {
-			t.Errorf("%s: got %q and output %q, want %q", line, got, stderr, want)
 		}
 	}
 }

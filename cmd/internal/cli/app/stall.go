@@ -87,8 +87,7 @@ func (p progress) pythonBuild() string {
 // share a terminal.
 func serialized(s cmdutil.Streams) cmdutil.Streams {
 	var mu sync.Mutex
-	s.Out, s.Err = lockedWriter{&mu, s.Out}, lockedWriter{&mu, s.Err}
-	return s
+	return s.Wrap(func(w io.Writer) io.Writer { return lockedWriter{&mu, w} })
 }
 
 type lockedWriter struct {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
-	"golang.org/x/term"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -89,8 +89,8 @@ func (f *workFlags) upload(ctx context.Context, c *client.Client, out io.Writer)
 
 // upload sends the large files that the masters lack, and shows its progress on out.
 func (l *localFiles) upload(ctx context.Context, c *client.Client, out io.Writer) error {
-	f, ok := out.(*os.File)
-	terminal := ok && term.IsTerminal(int(f.Fd()))
+	out = cmdutil.Verbatim(out)
+	terminal := isTerminal(out)
 	for _, file := range l.uploads {
 		p := uploadProgress{out: out, terminal: terminal, file: file}
 		err := c.Upload(ctx, file, p.update)

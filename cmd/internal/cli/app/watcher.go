@@ -179,7 +179,10 @@ func attend(
 	var v api.JobView
 	if f.follow {
 		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
-		printer := &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true, waitHint: f.waitHint()}
+		printer := &logPrinter{
+			c: c, stdout: s.Out, stderr: cmdutil.Verbatim(s.Err), notices: s.Err,
+			bare: true, waitHint: f.waitHint(),
+		}
 		v, err = follow(ctx, c, printer, id, selection{})
 	} else {
 		if f.out.Format == cmdutil.FormatTable {

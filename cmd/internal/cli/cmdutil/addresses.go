@@ -24,7 +24,7 @@ const (
 
 // profileOf returns the zero value unless conf comes from a login.
 func profileOf(conf config.ClientConfig) loginfile.Profile {
-	if !conf.Login {
+	if conf.Cluster == "" {
 		return loginfile.Profile{}
 	}
 	return loginfile.ReadProfile(conf.LoginDir())

@@ -10,7 +10,7 @@ import (
 )
 
 func TestWebURL_AvoidsADeadMaster(t *testing.T) {
-	conf := config.ClientConfig{Login: true, TLS: config.TLS{CAFile: filepath.Join(t.TempDir(), "ca.pem")}}
+	conf := config.ClientConfig{Cluster: "prod", TLS: config.TLS{CAFile: filepath.Join(t.TempDir(), "ca.pem")}}
 	cluster := api.ClusterView{Masters: []api.MasterView{
 		{Name: "node1", HTTPAddr: "10.0.0.1:8080"},
 		{Name: "node2", HTTPAddr: "10.0.0.2:8080", Alive: true},

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -26,8 +26,8 @@ const DefaultTimeout = 30 * time.Second
 type ClusterFlags struct {
 	file    string
 	Timeout time.Duration
-	// FallbackMasters replace the default address. Set them only if NamesMasters is false.
-	FallbackMasters []string
+	// Verify, if set, can refuse the cluster before Connect returns it.
+	Verify func(context.Context, *Session) error
 }
 
 // Bind registers the flags on cmd.
@@ -50,19 +50,11 @@ func TimeoutOf(cmd *cobra.Command) time.Duration {
 func BindConnection(cmd *cobra.Command, file *string) {
 	config.BindClientFlags(cmd.Flags())
 	cmd.Flags().StringVar(file, "config", "", "HCL file with a client {} block")
-	GroupFlags(cmd, ConnectionFlags, "masters", "config", "token-file", "tls-dir", "tls-ca-file")
+	GroupFlags(cmd, ConnectionFlags, connectionFlagNames()...)
 }
 
-// NamesMasters reports whether a flag, a variable, the configuration file or a login selects the masters.
-func (f *ClusterFlags) NamesMasters(cmd *cobra.Command, s Streams) bool {
-	conf, _, err := config.LoadCLI(f.file, s.Env, cmd.Flags())
-	if err != nil || conf.Login || !slices.Equal(conf.Masters, config.DefaultClient().Masters) {
-		return true // Connect reports the error
-	}
-	// The user may have named the default address.
-	return cmd.Flags().Changed("masters") || slices.ContainsFunc(s.Env, func(entry string) bool {
-		return strings.HasPrefix(entry, config.EnvMasters+"=")
-	})
+func connectionFlagNames() []string {
+	return []string{"cluster", "masters", "config", "token-file", "tls-dir", "tls-ca-file"}
 }
 
 // Session is a cluster client and the configuration it was created from.
@@ -76,31 +68,39 @@ func (f *ClusterFlags) Connect(cmd *cobra.Command, s Streams) (*Session, error) 
 	if f.Timeout <= 0 {
 		return nil, Usagef("--timeout %s: must be positive", f.Timeout)
 	}
-	return openSession(cmd, s, f.file, f.FallbackMasters)
+	c, err := OpenSession(cmd, s, f.file)
+	if err != nil || f.Verify == nil {
+		return c, err
+	}
+	ctx, cancel := f.RequestContext(cmd)
+	defer cancel()
+	if err := f.Verify(ctx, c); err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	return c, nil
 }
 
 // OpenSession is like ClusterFlags.Connect for commands without a request timeout. file is the
 // value of --config.
 func OpenSession(cmd *cobra.Command, s Streams, file string) (*Session, error) {
-	return openSession(cmd, s, file, nil)
-}
-
-func openSession(cmd *cobra.Command, s Streams, file string, fallbackMasters []string) (*Session, error) {
-	conf, warnings, err := config.LoadCLI(file, s.Env, cmd.Flags())
+	conf, warnings, err := config.LoadClient(file, s.Env, cmd.Flags())
 	if err != nil {
 		return nil, err
 	}
 	for _, w := range warnings {
 		cmd.PrintErrln("hearth: warning: " + w)
 	}
-	if len(fallbackMasters) > 0 {
-		conf.Masters = fallbackMasters
-	}
+	directHints(cmd, s, conf)
 	return NewSession(s, conf, "")
 }
 
 // NewSession creates a client from conf. It presents token if conf has no token file.
 func NewSession(s Streams, conf config.ClientConfig, token model.Secret) (*Session, error) {
+	if conf.Cluster == config.DevCluster && !config.FindLogins(s.Env).DevRunning() {
+		err := errors.New("the cluster dev is not running: start it with `hearth dev`" + switchAdvice(s, conf))
+		return nil, &ExitError{Code: ExitNoLeader, Err: err}
+	}
 	log := hclog.New(&hclog.LoggerOptions{
 		Name:        "hearth",
 		Output:      logline.NewWriter(s.Err, false),
@@ -111,7 +111,26 @@ func NewSession(s Streams, conf config.ClientConfig, token model.Secret) (*Sessi
 	if err != nil {
 		return nil, &ExitError{Code: ExitUsage, Err: err}
 	}
+	c.OnUnreachable(sync.OnceFunc(func() {
+		where := strings.TrimSpace(conf.Cluster + " at " + strings.Join(conf.Masters, ","))
+		_, _ = fmt.Fprintf(s.Err, "hearth: cannot reach the cluster %s; still trying%s\n", where, switchAdvice(s, conf))
+	}))
 	return &Session{Client: c, Config: conf}, nil
+}
+
+// switchAdvice ends a message about a cluster that is down. It is empty if switching would not change the cluster.
+func switchAdvice(s Streams, conf config.ClientConfig) string {
+	logins := config.FindLogins(s.Env)
+	command := logins.SwitchCommand(conf.Cluster)
+	switch {
+	case conf.Cluster == "" || command == "":
+		return ""
+	case config.Getenv(s.Env, config.EnvCluster) == conf.Cluster:
+		return "; to use another cluster, change " + config.EnvCluster
+	case conf.Cluster != logins.Current():
+		return ""
+	}
+	return "; to use another cluster, run " + command
 }
 
 // RequestContext returns the command's context, limited by --timeout.

@@ -28,6 +28,7 @@ const (
 type Output struct {
 	Format  string
 	formats []string
+	cmd     *cobra.Command // nil until the flag is bound
 }
 
 // Bind registers the flag on a command that reports a result.
@@ -42,7 +43,7 @@ func (o *Output) BindList(cmd *cobra.Command) {
 }
 
 func (o *Output) bind(cmd *cobra.Command, formats ...string) {
-	o.Format, o.formats = FormatTable, formats
+	o.Format, o.formats, o.cmd = FormatTable, formats, cmd
 	cmd.Flags().VarP(o, "output", "o", "output format: "+o.choices())
 	// This fails only for an unknown flag, or for a second registration.
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
@@ -69,15 +70,19 @@ func (o *Output) String() string { return o.Format }
 
 // Print writes v as JSON or CSV, or calls table, depending on the format.
 func (o *Output) Print(w io.Writer, v any, table func(w io.Writer) error) error {
+	text := w
+	if o.cmd != nil {
+		text = withHintsOf(o.cmd.ErrOrStderr(), w)
+	}
 	switch o.Format {
 	case FormatJSON:
 		return PrintJSON(w, v)
 	case FormatCSV:
 		return PrintCSV(w, v)
 	case FormatWide:
-		return table(wideWriter{safetext.NewWriter(w)})
+		return table(wideWriter{safetext.NewWriter(text)})
 	}
-	return table(sizedWriter{safetext.NewWriter(w), terminalColumns(w)})
+	return table(sizedWriter{safetext.NewWriter(text), terminalColumns(w)})
 }
 
 // PrintJSON writes v as indented JSON. Nil slices and maps are written as [] and {}, because

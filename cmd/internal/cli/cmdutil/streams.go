@@ -21,6 +21,31 @@ type Streams struct {
 	Env []string
 
 	Dialer rpc.DialFunc // dials masters; nil means TCP
+
+	// Merged is set if Out and Err are the same terminal, pipe or file.
+	Merged bool
+}
+
+// ForCommand prepares the streams for one command line. It sets Merged, and makes Err add the user's choice of
+// cluster to the commands that messages suggest; see Verbatim.
+func (s Streams) ForCommand() Streams {
+	s.Merged = os.SameFile(fileInfo(s.Out), fileInfo(s.Err))
+	s.Err = hintWriter{s.Err, &hints{}}
+	return s
+}
+
+// fileInfo returns nil unless w is an open file.
+func fileInfo(w io.Writer) (info os.FileInfo) {
+	if f, ok := w.(*os.File); ok {
+		info, _ = f.Stat()
+	}
+	return info
+}
+
+// Wrap returns streams whose output passes through wrap, also that to Verbatim(s.Err).
+func (s Streams) Wrap(wrap func(io.Writer) io.Writer) Streams {
+	s.Out, s.Err = wrap(s.Out), withHintsOf(s.Err, wrap(Verbatim(s.Err)))
+	return s
 }
 
 // Interactive reports whether stdin is a terminal.

@@ -48,7 +48,7 @@ HEARTH_CONFIG_<SECTION>_<KEY> variables, which override the --config file.
 
 The master writes its addresses to listening.json in the data directory, and to
 ready.json once it has joined a cluster.`,
-		Example: "  hearth master\n" +
+		Example: "  hearth master   # for clients with HEARTH_MASTERS=127.0.0.1\n" +
 			"  hearth master --data-dir /var/lib/hearth --bind 10.0.0.1 --tls-dir /etc/hearth/tls \\\n" +
 			"    --join 10.0.0.2:7072,10.0.0.3:7072 --bootstrap-expect 3",
 		Args: cobra.NoArgs,

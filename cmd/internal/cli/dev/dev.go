@@ -29,7 +29,7 @@ const (
 	defaultPort = 7400
 	// minDefaultCores leaves room for a notebook and a job, which need a driver and an executor each.
 	minDefaultCores = 4
-	// lockTimeout outlasts another command's call of config.DevLogin.Running.
+	// lockTimeout outlasts another command's call of config.Logins.DevRunning.
 	lockTimeout = time.Second
 )
 
@@ -46,8 +46,8 @@ the next start. It needs no root, and other users of the machine cannot use it.
 
 It takes Spark from SPARK_HOME, or else from the current Python environment.
 
-While it runs, your other hearth commands use it. A stored login to another cluster
-applies again afterwards, or whenever you name that cluster with --masters.`,
+It logs you in under the name dev, which becomes your current cluster unless you have
+one. In that case, use --cluster dev, HEARTH_CLUSTER=dev or "hearth cluster use dev".`,
 		Example: "  hearth dev\n  hearth dev --master-count 3 --dir ~/failover-trial",
 		Args:    cobra.NoArgs,
 		PreRunE: locateSelf(&conf),
@@ -84,8 +84,8 @@ func defaultDir(s cmdutil.Streams) string {
 }
 
 func runDev(ctx context.Context, s cmdutil.Streams, conf demo.Config, reset bool) error {
-	login := config.FindDevLogin(s.Env)
-	if login.Dir == "" || conf.Dir == "" {
+	lockFile := config.FindLogins(s.Env).DevLockFile()
+	if lockFile == "" || conf.Dir == "" {
 		return cmdutil.Usagef("dev: no directory for the cluster and its login: set HOME")
 	}
 	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal stops the cluster, except under nohup
@@ -93,7 +93,7 @@ func runDev(ctx context.Context, s cmdutil.Streams, conf demo.Config, reset bool
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
 	}
-	lock, err := lockLogin(ctx, login)
+	lock, err := lockLogin(ctx, lockFile)
 	if err != nil {
 		return err
 	}
@@ -111,18 +111,19 @@ func runDev(ctx context.Context, s cmdutil.Streams, conf demo.Config, reset bool
 	}))
 }
 
-// lockLogin makes other commands use the login of this cluster, until the lock is closed.
-func lockLogin(ctx context.Context, login config.DevLogin) (*flock.Flock, error) {
-	if err := os.MkdirAll(filepath.Dir(login.LockFile), 0o700); err != nil {
+// lockLogin keeps a second `hearth dev` from replacing the login, until the lock is closed.
+func lockLogin(ctx context.Context, path string) (*flock.Flock, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("dev: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	// NFS grants exclusive locks only on files that are open for writing.
-	lock := flock.New(login.LockFile, flock.SetFlag(os.O_RDWR|os.O_CREATE))
+	lock := flock.New(path, flock.SetFlag(os.O_RDWR|os.O_CREATE))
 	_, err := lock.TryLockContext(ctx, lockTimeout/20)
 	if err != nil && ctx.Err() != nil {
-		return nil, cmdutil.Usagef("hearth dev is already running; `hearth login --show` prints its addresses")
+		return nil, cmdutil.Usagef("hearth dev is already running; " +
+			"`hearth login --show --cluster dev` prints its addresses")
 	}
 	return lock, err
 }

@@ -26,17 +26,20 @@ const (
 func NewCluster(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Install a secure cluster on your machines, and add or remove hosts",
-		Long: `Describe a cluster on your own machine, copy one bundle to each host, and install
-it there. The cluster has TLS, tokens, an account for each user's work, fair
-shares, Spark Connect, the UI proxy, the shuffle service, secrets and the log
+		Short: "Switch between clusters, or install one and add or remove its hosts",
+		Long: `Choose among the clusters that you are logged in to with "list", "use" and "current".
+"hearth logout" removes a login.
+
+To install a cluster, describe it on your own machine, copy one bundle to each host,
+and install it there. The cluster has TLS, tokens, an account for each user's work,
+fair shares, Spark Connect, the UI proxy, the shuffle service, secrets and the log
 archive.`,
 		Example: "  hearth cluster init prod 10.0.0.1 10.0.0.2 10.0.0.3\n" +
 			"  sudo hearth cluster install 10.0.0.1.bundle   # on each host\n" +
 			"  hearth cluster login prod",
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newClusterInit(s), newClusterLogin(s),
+	cmd.AddCommand(newClusterInit(s), newClusterLogin(s), newClusterList(s), newClusterUse(s), newClusterCurrent(s),
 		newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
 	return cmd
 }

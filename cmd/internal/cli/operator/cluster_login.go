@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ Give other operators a login of their own, with "hearth user add --role operator
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.logInAsOperator(cmd.Context(), s, args[0]) },
 	}
+	cmd.Flags().StringVar(&f.name, "cluster", "", loginNameUsage)
 	cmd.Flags().Var(&f.masters, "masters",
 		"gRPC addresses of the masters, separated by commas (default: those of DIR)")
 	cmdutil.DurationVar(cmd.Flags(), &f.timeout, "timeout", cmdutil.DefaultTimeout, "maximum time to wait")
@@ -40,8 +42,7 @@ Give other operators a login of their own, with "hearth user add --role operator
 }
 
 func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clusterDir string) error {
-	dir, err := loginDir(s)
-	if err != nil {
+	if err := checkHome(s); err != nil {
 		return err
 	}
 	cluster, err := bundle.Open(clusterDir)
@@ -52,40 +53,43 @@ func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clu
 	if err != nil {
 		return err
 	}
-	err = cluster.WithAdminCertificate(func(tlsDir string) error { return f.addToken(ctx, s, dir, tlsDir, &file) })
+	err = cluster.WithAdminCertificate(func(tlsDir string) error { return f.addToken(ctx, s, tlsDir, &file) })
 	if err != nil {
 		return fmt.Errorf("cluster login: %w", err)
 	}
-	return f.logInWith(ctx, s, dir, file)
+	return f.logInWith(ctx, s, file)
 }
 
 // LogInToDev stores the login of `hearth dev`, and prints how to use it. file needs no CA and no token, because both
 // come from operatorTLS, a certificate directory that has the operator's role.
 func LogInToDev(ctx context.Context, s cmdutil.Streams, operatorTLS string, file loginfile.File) error {
-	f, dir := loginFlags{timeout: cmdutil.DefaultTimeout}, config.FindDevLogin(s.Env).Dir
+	f := loginFlags{name: config.DevCluster, forDev: true, timeout: cmdutil.DefaultTimeout}
 	caFile, _, _ := config.TLS{Dir: operatorTLS}.Paths()
 	ca, err := os.ReadFile(caFile)
 	if err != nil {
 		return err
 	}
 	file.CA = string(ca)
-	if err := f.addToken(ctx, s, dir, operatorTLS, &file); err != nil {
+	if err := f.addToken(ctx, s, operatorTLS, &file); err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
-	return f.logInWith(ctx, s, dir, file)
+	return f.logInWith(ctx, s, file)
 }
 
-// addToken gives file an operator's token: that of the login in dir, or else one that the certificate in tlsDir
+// addToken gives file an operator's token: that of the stored login, or else one that the certificate in tlsDir
 // creates.
-func (f *loginFlags) addToken(ctx context.Context, s cmdutil.Streams, dir, tlsDir string, file *loginfile.File) error {
-	stored, _ := config.ReadLogin(dir) // a login that cannot be read is replaced
-	file.Token, _ = config.ReadToken(stored.TokenFile)
+func (f *loginFlags) addToken(ctx context.Context, s cmdutil.Streams, tlsDir string, file *loginfile.File) error {
 	tls := config.TLS{Dir: tlsDir}
 	caFile, _, _ := tls.Paths()
 	conf, err := f.cluster(config.ClientConfig{Masters: file.Masters, TLS: config.TLS{CAFile: caFile}})
 	if err != nil {
 		return err
 	}
+	logins := config.FindLogins(s.Env)
+	known := candidate{conf: conf, profile: loginfile.Profile{User: file.User}}
+	stored, _ := logins.Read(cmp.Or(f.name, known.renewed(logins), nameInCA(conf))) // there may be none
+	// This token is sent only if the cluster lists its ID.
+	file.Token, _ = config.ReadToken(stored.TokenFile)
 	conf.TLS = tls
 	c, err := cmdutil.NewSession(s, conf, "") //nolint:contextcheck // the session lasts until Close
 	if err != nil {

@@ -180,7 +180,7 @@ func (r *hostRemoval) findDaemons() (masters []model.MasterID, workers []model.W
 	inDir := func(m api.MasterView) bool { return slices.Contains(r.dir.Masters, hostOf(m.RaftAddr)) }
 	if !slices.ContainsFunc(status.Masters, inDir) {
 		return nil, nil, cmdutil.Usagef("the cluster that responds has none of the masters %s: "+
-			"name one with --masters, or run hearth cluster login %s",
+			"choose it with --cluster or --masters, or run hearth cluster login %s",
 			strings.Join(r.dir.Masters, ", "), r.dir.Dir())
 	}
 	for _, m := range status.Masters {

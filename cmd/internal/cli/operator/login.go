@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -27,7 +28,11 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 )
 
+const loginNameUsage = "name of the login (default: the cluster's own name)"
+
 type loginFlags struct {
+	name              string // of the login; see nameFor
+	forDev            bool
 	masters           addresses
 	caFile, tokenFile string
 	timeout           time.Duration
@@ -53,14 +58,14 @@ func NewLogin(s cmdutil.Streams) *cobra.Command {
 		Use:   "login [FILE]",
 		Short: "Log in to a cluster, and show how to connect a notebook",
 		Long: `Verify the login file that "hearth user add" has written, and store its addresses,
-CA and token in ~/.config/hearth/login (or below XDG_CONFIG_HOME). Other commands
-then need no flags. The masters must use TLS and --tokens required.
+CA and token in ~/.config/hearth (or below XDG_CONFIG_HOME), under the cluster's
+name. The masters must use TLS and --tokens required.
+
+Your first login becomes the current cluster, which commands use without flags.
+A login to another cluster does not change that: switch with "hearth cluster use".
 
 Without FILE, pass --masters and --tls-ca-file, or omit them to replace only the
-token. The token then comes from --token-file, standard input or a prompt.
-
-Commands ignore the login if they name other masters or have TLS settings of
-their own, and inside a cluster-mode driver.`,
+token. The token then comes from --token-file, standard input or a prompt.`,
 		Example: "  hearth login ann.login\n" +
 			"  hearth login --show\n" +
 			"  hearth login --masters 10.0.0.1,10.0.0.2,10.0.0.3 --tls-ca-file ca.pem",
@@ -68,6 +73,7 @@ their own, and inside a cluster-mode driver.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd.Context(), s, args) },
 	}
 	cmd.Flags().BoolVar(&f.show, "show", false, "verify and show the stored login instead of changing it")
+	cmd.Flags().StringVar(&f.name, "cluster", "", loginNameUsage)
 	cmd.Flags().Var(&f.masters, "masters", "gRPC addresses of the masters, separated by commas")
 	cmd.Flags().StringVar(&f.caFile, "tls-ca-file", "", "the cluster CA's certificates (PEM)")
 	cmd.Flags().StringVar(&f.tokenFile, "token-file", "", "access token file (mode 0600)")
@@ -101,19 +107,15 @@ type candidate struct {
 }
 
 func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) error {
-	dir, err := loginDir(s)
-	if err != nil {
+	if err := checkHome(s); err != nil {
 		return err
 	}
-	if dev := config.FindDevLogin(s.Env); f.show && len(f.masters) == 0 && dev.Running() {
-		dir = dev.Dir
-	}
 	if len(args) == 0 {
-		l, err := f.fromFlags(s, dir)
+		l, err := f.fromFlags(s)
 		if err != nil {
 			return err
 		}
-		return f.logIn(ctx, s, dir, l)
+		return f.logIn(ctx, s, l)
 	}
 	if _, err := bundle.Open(args[0]); err == nil {
 		return cmdutil.Usagef("login: %s is a cluster's directory: run hearth cluster login %[1]s", args[0])
@@ -122,7 +124,7 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 	if err != nil {
 		return cmdutil.Usagef("login: %w", err)
 	}
-	if err := f.logInWith(ctx, s, dir, file); err != nil {
+	if err := f.logInWith(ctx, s, file); err != nil {
 		return err
 	}
 	if info, err := os.Stat(args[0]); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o044 != 0 {
@@ -132,16 +134,15 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 	return nil
 }
 
-func loginDir(s cmdutil.Streams) (string, error) {
-	dir := config.LoginDir(s.Env)
-	if dir == "" {
-		return "", cmdutil.Usagef("login: no directory to store it in: set HOME or XDG_CONFIG_HOME")
+func checkHome(s cmdutil.Streams) error {
+	if config.FindLogins(s.Env) == (config.Logins{}) {
+		return cmdutil.Usagef("login: no directory to store it in: set HOME or XDG_CONFIG_HOME")
 	}
-	return dir, nil
+	return nil
 }
 
 // logInWith is logIn for the content of a login file.
-func (f *loginFlags) logInWith(ctx context.Context, s cmdutil.Streams, dir string, file loginfile.File) error {
+func (f *loginFlags) logInWith(ctx context.Context, s cmdutil.Streams, file loginfile.File) error {
 	temp, err := os.MkdirTemp("", "hearth-login-")
 	if err != nil {
 		return fmt.Errorf("login: %w", err)
@@ -151,7 +152,7 @@ func (f *loginFlags) logInWith(ctx context.Context, s cmdutil.Streams, dir strin
 	if err != nil {
 		return cmdutil.Usagef("login: %w", err)
 	}
-	return f.logIn(ctx, s, dir, l)
+	return f.logIn(ctx, s, l)
 }
 
 // fromFile writes the certificates of a login file to temp, because a client loads them from files.
@@ -169,15 +170,47 @@ func (f *loginFlags) fromFile(file loginfile.File, temp string) (l candidate, er
 	return l, err
 }
 
-// fromFlags completes the flags from the login in dir.
-func (f *loginFlags) fromFlags(s cmdutil.Streams, dir string) (l candidate, err error) {
-	old, err := config.ReadLogin(dir)
+// storedLogin returns the login that a command with these values of --cluster and --masters would use. If variables
+// choose a cluster without a login, it returns the current login.
+func storedLogin(s cmdutil.Streams, name, masters string) (config.ClientConfig, error) {
+	logins, env := config.FindLogins(s.Env), s.Env
+	if name != "" {
+		return logins.Read(name)
+	}
+	if masters != "" {
+		env = append(slices.Clip(env), config.EnvName("client.masters")+"="+masters)
+	}
+	conf, _, err := config.LoadClient("", env, nil)
 	if err != nil {
+		return conf, err
+	}
+	name = cmp.Or(conf.Cluster, logins.Current())
+	if name == "" {
+		return config.ClientConfig{}, cmdutil.Usagef("you have no current login: see `hearth cluster list`")
+	}
+	return logins.Read(name)
+}
+
+// fromFlags completes the flags from the stored login.
+func (f *loginFlags) fromFlags(s cmdutil.Streams) (l candidate, err error) {
+	old, err := storedLogin(s, f.name, f.masters.String())
+	if err != nil && f.show { // otherwise the flags may be enough
 		return l, err
 	}
 	l.conf, err = f.cluster(old)
 	if err != nil {
 		return l, err
+	}
+	isOther := func(addr string) bool { return !slices.Contains(old.Masters, addr) }
+	switch {
+	case f.show && slices.ContainsFunc(l.conf.Masters, isOther):
+		return l, cmdutil.Usagef("login: --masters %s: not the masters of your login %s", &f.masters, old.Cluster)
+	case f.show:
+		l.conf.Cluster = old.Cluster
+	case len(f.masters) == 0 && old.Cluster == config.DevCluster: // the token is meant for another cluster
+		return l, errDevName()
+	case len(f.masters) == 0:
+		f.name = old.Cluster
 	}
 	switch {
 	case f.show:
@@ -191,16 +224,16 @@ func (f *loginFlags) fromFlags(s cmdutil.Streams, dir string) (l candidate, err 
 		return l, cmdutil.Usagef("login: %w", err)
 	}
 	if before, _ := config.ReadToken(old.TokenFile); before == l.token {
-		l.profile = loginfile.ReadProfile(dir)
+		l.profile = loginfile.ReadProfile(old.LoginDir())
 	} else if len(f.masters) == 0 { // the same cluster, but perhaps another user
-		l.profile = loginfile.ReadProfile(dir)
+		l.profile = loginfile.ReadProfile(old.LoginDir())
 		l.profile.User, l.profile.Role = "", model.RoleNone
 	}
 	return l, nil
 }
 
-// logIn replaces the login in dir only if the masters accept l.
-func (f *loginFlags) logIn(ctx context.Context, s cmdutil.Streams, dir string, l candidate) error {
+// logIn stores l only if the masters accept it.
+func (f *loginFlags) logIn(ctx context.Context, s cmdutil.Streams, l candidate) error {
 	c, err := cmdutil.NewSession(s, l.conf, l.token) //nolint:contextcheck // the session lasts until Close
 	if err != nil {
 		return err
@@ -212,28 +245,49 @@ func (f *loginFlags) logIn(ctx context.Context, s cmdutil.Streams, dir string, l
 	if err != nil {
 		return fmt.Errorf("login: %w", err)
 	}
+	name := l.conf.Cluster
 	if !f.show {
-		if err = config.SaveLogin(dir, l.conf.Masters, l.conf.TLS.CAFile, l.token); err == nil {
-			err = l.profile.Save(dir)
-		}
+		l.profile.ClusterID = cluster.Cluster
+		name, err = f.store(config.FindLogins(s.Env), l)
 		if err != nil {
-			return fmt.Errorf("store the login in %s: %w", dir, err)
+			return err
 		}
 	}
-	now, _, _ := config.LoadCLI("", s.Env, nil)
-	switch {
-	case now.Login && now.LoginDir() != dir && now.LoginDir() == config.FindDevLogin(s.Env).Dir:
-		_, _ = fmt.Fprintln(s.Err, "hearth: warning: commands use hearth dev instead of this login until you stop it")
-	case !now.Login || !strings.HasPrefix(now.TokenFile, dir):
-		_, _ = fmt.Fprintf(s.Err, "hearth: warning: the environment overrides this login; unset %s, %s and %s\n",
-			config.EnvMasters, config.EnvTLSDir, config.EnvTokenFile)
-	}
-	text := "logged in to " + strings.Join(l.conf.Masters, ",")
+	text := fmt.Sprintf("logged in to %s at %s", name, strings.Join(l.conf.Masters, ","))
 	if l.profile.User != "" {
 		text += fmt.Sprintf(" as %s (%s)", l.profile.User, l.profile.Role)
 	}
 	_, _ = fmt.Fprintf(s.Out, "%s with %s\n", safetext.Line(text), model.HashBearer(l.token).ID())
-	return printNextSteps(ctx, s, dir, cluster)
+	defer warnIfNotCurrent(s, name) // last, where it is seen
+	return printNextSteps(ctx, s, name, cluster)
+}
+
+func (f *loginFlags) store(logins config.Logins, l candidate) (name string, err error) {
+	name, err = f.nameFor(logins, l)
+	if err != nil {
+		return "", err
+	}
+	if err = logins.Save(name, l.conf.Masters, l.conf.TLS.CAFile, l.token); err == nil {
+		err = l.profile.Save(logins.Dir(name))
+	}
+	if err != nil {
+		return "", fmt.Errorf("store the login in %s: %w", logins.Dir(name), err)
+	}
+	return name, nil
+}
+
+func warnIfNotCurrent(s cmdutil.Streams, name string) {
+	current := config.FindLogins(s.Env).Current()
+	if current == name || current == "" {
+		warnIfOverridden(s)
+		return
+	}
+	_, _ = fmt.Fprintf(s.Err, `
+hearth: warning: your current cluster is still %s. To use %s:
+  in one command     --cluster %[2]s
+  in one terminal    export HEARTH_CLUSTER=%[2]s
+  everywhere         hearth cluster use %[2]s
+`, current, name)
 }
 
 // cluster returns the masters and the CA of the flags, or else those of old.
@@ -330,22 +384,35 @@ func askToken(s cmdutil.Streams) (model.Secret, error) {
 
 // NewLogout returns the `hearth logout` command.
 func NewLogout(s cmdutil.Streams) *cobra.Command {
-	return &cobra.Command{
+	var name string
+	cmd := &cobra.Command{
 		Use:   "logout",
-		Short: "Remove the stored login",
-		Long: `Remove what "hearth login" stored. The token stays valid until it expires or an
-operator revokes it.`,
-		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if config.FindDevLogin(s.Env).Running() {
-				return cmdutil.Usagef("logout: commands use hearth dev, which needs no logout; " +
-					"to remove your login to another cluster, stop hearth dev first")
-			}
-			if err := os.RemoveAll(config.LoginDir(s.Env)); err != nil {
-				return fmt.Errorf("remove the login: %w", err)
-			}
-			_, err := fmt.Fprintln(s.Out, "logged out")
-			return err
-		},
+		Short: "Remove a stored login",
+		Long: `Remove your login to the current cluster, or to that of --cluster or HEARTH_CLUSTER.
+No other cluster becomes current in its place. The token stays valid until it
+expires or an operator revokes it.`,
+		Example: "  hearth logout\n  hearth logout --cluster staging",
+		Args:    cobra.NoArgs,
 	}
+	cmd.Flags().StringVar(&name, "cluster", "", "name of the login (default: the current one)")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		logins := config.FindLogins(s.Env)
+		if !cmd.Flags().Changed("cluster") {
+			name = cmp.Or(config.Getenv(s.Env, config.EnvCluster), logins.Current())
+		}
+		switch {
+		case name == "" && len(logins.All()) == 0:
+			return printLine(s, "you are not logged in")
+		case name == "":
+			return cmdutil.Usagef("logout: name a cluster from `hearth cluster list` with --cluster")
+		case name == config.DevCluster && logins.DevRunning():
+			return cmdutil.Usagef("logout: only `hearth dev` can log you in to dev again, so stop hearth dev first, " +
+				"or name another cluster with --cluster")
+		}
+		if err := logins.Remove(name); err != nil {
+			return fmt.Errorf("logout: %w", err)
+		}
+		return printLine(s, "logged out of %s", name)
+	}
+	return cmd
 }

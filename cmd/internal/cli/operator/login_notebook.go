@@ -15,29 +15,33 @@ import (
 	"github.com/hearthd/hearth/model/release"
 )
 
-// notebook names no cluster and no token, so that it can be shared.
+// notebook has no address and no token, so that it can be shared.
 const notebook = `import hearth_spark
-spark = hearth_spark.connect()
+spark = hearth_spark.connect(%s)
 spark.range(5).show()
 `
 
-// printNextSteps tells a user how to use the login that is stored in dir.
-func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster api.ClusterView) error {
-	login, err := config.ReadLogin(dir)
+// printNextSteps tells a user how to use a stored login.
+func printNextSteps(ctx context.Context, s cmdutil.Streams, name string, cluster api.ClusterView) error {
+	login, err := config.FindLogins(s.Env).Read(name)
 	if err != nil {
 		return err
 	}
 	var text strings.Builder
-	p := loginfile.ReadProfile(dir)
+	p := loginfile.ReadProfile(login.LoginDir())
 	if url := cmdutil.WebURL(login, cluster); url != "" {
 		fmt.Fprintf(&text, "\nWeb UI: %s (paste the token in %s)\n", url, login.TokenFile)
 	}
 	if p.Role != model.RoleViewer {
-		text.WriteString("A first job: hearth submit --private-dir --follow -- hostname\n\n")
+		flag, argument := cmdutil.ClusterFlag(s, name), ""
+		if flag != "" {
+			argument = fmt.Sprintf("cluster=%q", name)
+		}
+		fmt.Fprintf(&text, "A first job: hearth submit%s --private-dir --follow -- hostname\n\n", flag)
 		addrs, err := cmdutil.FindSparkConnect(ctx, s, login)
 		if len(addrs) == 0 {
 			fmt.Fprintf(&text, "Notebooks need Spark Connect, which is off or unreachable: %v\n"+
-				"Ask an operator, then run hearth login --show.\n", err)
+				"Ask an operator, then run hearth login --show%s.\n", err, flag)
 		} else {
 			fmt.Fprintf(&text, "Spark Connect: sc://%s/;use_ssl=true\n", addrs[0])
 			if err != nil && p.Connect != "" {
@@ -45,10 +49,10 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster 
 					p.Connect, err)
 			}
 			advice := clientAdvice(cluster)
-			if dir == config.FindDevLogin(s.Env).Dir { // pyspark-client would overwrite the worker's own PySpark
+			if name == config.DevCluster { // pyspark-client would overwrite the worker's own PySpark
 				advice = "For a notebook that has the hearth_spark wheel, paste:"
 			}
-			text.WriteString(advice + "\n\n" + notebook)
+			text.WriteString(advice + "\n\n" + fmt.Sprintf(notebook, argument))
 		}
 	}
 	_, err = io.WriteString(s.Out, safetext.Lines(text.String()))

@@ -255,7 +255,7 @@ func (f *issueFlags) describeCluster(
 		return file, err
 	}
 	var own loginfile.Profile
-	if c.Config.Login {
+	if c.Config.Cluster != "" {
 		own = loginfile.ReadProfile(c.Config.LoginDir())
 	}
 	// The operator may use a public name, or know only some of the masters.
