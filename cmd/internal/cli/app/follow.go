@@ -256,7 +256,7 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		acquire(slots, " on worker "+e.ShownWorker())
 		acquire(total, "")
 		_ = retry.Sleep(ctx, time.Duration(len(total)/followPerWorker)*followPace) // copy reports a canceled ctx
-		err := x.copy(ctx, f.out.copies(e, tail), !p.serial)
+		err := x.copy(ctx, f.out.copies(e, tail), !p.serial || f.out.merged)
 		<-total
 		<-slots
 		if fatal(err) {

@@ -18,6 +18,8 @@ import (
 const (
 	// maxLineBytes is how much of an unfinished line is held back.
 	maxLineBytes = 64 << 10
+	// maxDriverLineBytes replaces it for a driver, because only one is followed at a time.
+	maxDriverLineBytes = 16 << 20
 	// workerRetry is the pause before a followed log is requested again from an unreachable worker.
 	workerRetry = time.Second
 )
@@ -53,6 +55,7 @@ type logPrinter struct {
 	tail           logTail
 	endLines       bool           // end a last line that has no newline
 	bare           bool           // omit the worker's header from stderr
+	merged         bool           // the streams have one destination, so write only whole lines
 	pattern        *regexp.Regexp // if set, print only the lines that match, with their process and stream
 
 	incomplete atomic.Bool // a log was missing or truncated
@@ -261,11 +264,6 @@ func (c *logCopy) search(chunk api.LogChunk) error {
 				"to search all output, use --tail all", formatBytes(-c.req.Offset), c.req.Ref, c.req.Stream)
 		}
 	}
-	if chunk.Truncated { // a match must not span the gap
-		if err := c.flush(); err != nil {
-			return err
-		}
-	}
 	if err := c.write(chunk); err != nil {
 		return err
 	}
@@ -278,6 +276,9 @@ func (c *logCopy) search(chunk api.LogChunk) error {
 
 func (c *logCopy) write(chunk api.LogChunk) error {
 	if chunk.Truncated {
+		if err := c.flush(); err != nil { // neither a line nor a match may span the gap
+			return err
+		}
 		c.l.incomplete.Store(true)
 		c.l.noticef("warning: %s of %s is truncated: output before byte %d was deleted to stay within the size limits",
 			c.req.Stream, c.req.Ref, chunk.Offset)
@@ -297,11 +298,25 @@ func (c *logCopy) write(chunk api.LogChunk) error {
 		c.held = rest
 	}
 	c.bare = false
-	n := len(c.held)
-	if end := bytes.LastIndexByte(c.held, '\n') + 1; c.lines && n-end < maxLineBytes {
-		n = end
-	}
+	n := c.writable()
 	err := writeLocal(c.w, c.held[:n])
 	c.held = append(c.held[:0], c.held[n:]...)
 	return err
+}
+
+// writable returns how many of the held bytes to write now.
+func (c *logCopy) writable() int {
+	if !c.lines || len(c.held) == 0 {
+		return len(c.held)
+	}
+	limit := maxLineBytes
+	if model.IsDriver(c.req.Ref.Job) {
+		limit = maxDriverLineBytes
+	}
+	// A progress bar ends its lines with a carriage return. One in the last byte may be half of a CRLF.
+	end := 1 + max(bytes.LastIndexByte(c.held, '\n'), bytes.LastIndexByte(c.held[:len(c.held)-1], '\r'))
+	if len(c.held)-end >= limit {
+		return len(c.held)
+	}
+	return end
 }

@@ -128,3 +128,33 @@ func TestFollow_LimitsConcurrentExecutors(t *testing.T) {
 		})
 	}
 }
+
+// endedDriver serves a driver with one attempt.
+type endedDriver struct{ waiter }
+
+func (endedDriver) WaitJob(_ context.Context, id model.JobID, _ uint64) (api.JobView, error) {
+	attempts := []api.ExecutorView{{Job: id, ID: 1, Worker: "w", Terminal: true, Cause: model.CauseClean}}
+	return api.JobView{ID: id, Terminal: true, ClusterDriver: &api.DriverView{ID: id, Attempt: 1, Terminal: true, Attempts: attempts}}, nil
+}
+
+func TestFollow_WritesWholeLinesOnlyIfTheStreamsAreMerged(t *testing.T) {
+	for merged, want := range map[bool]string{true: "1%\rerr\nhalf a line\n", false: "1%\rhalferr\n a line"} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			s := serialized(cmdutil.Streams{Out: &out, Err: &out})
+			read := func(_ context.Context, req api.LogRequest, w func(api.LogChunk) error) error {
+				if req.Stream == api.LogStderr {
+					<-time.After(time.Second)
+					return w(api.LogChunk{Data: []byte("err\n")})
+				}
+				_ = w(api.LogChunk{Data: []byte("1%\rhalf")})
+				<-time.After(time.Minute)
+				return w(api.LogChunk{Offset: 7, Data: []byte(" a line")})
+			}
+			l := &logPrinter{stdout: s.Out, stderr: s.Err, notices: s.Err, merged: merged, c: readLogFunc(read)}
+			if _, err := follow(t.Context(), endedDriver{}, l, "driver-1", selection{}); err != nil || out.String() != want {
+				t.Errorf("merged=%t: got %q, %v; want %q", merged, out.String(), err, want)
+			}
+		})
+	}
+}

@@ -273,7 +273,7 @@ func printLogs(ctx context.Context, c searchClient, s cmdutil.Streams, o logOpti
 	} else if n := len(p.executors); n > 0 && model.IsDriver(model.JobID(p.id)) {
 		chosen.first = p.executors[n-1].ID
 	}
-	out := &logPrinter{c: c, notices: s.Err, tail: o.tail, bare: o.tail.byLines}
+	out := &logPrinter{c: c, notices: s.Err, tail: o.tail, bare: o.tail.byLines, merged: s.Merged}
 	out.stdout, out.stderr = o.selectStreams(s.Out, cmdutil.Verbatim(s.Err))
 	if o.follow {
 		chosen.allNew = !p.placed
@@ -332,7 +332,7 @@ func (l *logPrinter) printAll(
 	if len(list) == 0 {
 		return noProcesses(p, chosen)
 	}
-	l.endLines = len(list) > 1 // the next heading or stream must begin a line
+	l.endLines = len(list) > 1 || l.merged // the next heading or stream must begin a line
 	for _, e := range list {
 		if len(list) > 1 {
 			_, _ = fmt.Fprintf(headings, "==> %s <==\n", p.describe(e))

@@ -181,7 +181,7 @@ func attend(
 		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
 		printer := &logPrinter{
 			c: c, stdout: s.Out, stderr: cmdutil.Verbatim(s.Err), notices: s.Err,
-			bare: true, waitHint: f.waitHint(),
+			bare: true, merged: s.Merged, waitHint: f.waitHint(),
 		}
 		v, err = follow(ctx, c, printer, id, selection{})
 	} else {
