@@ -29,6 +29,11 @@ func Main(args []string, s cmdutil.Streams) int {
 }
 
 func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
+	args, err := expandStdinArgs(args, s.In)
+	if err != nil {
+		_, _ = fmt.Fprintln(s.Err, "hearth: "+err.Error())
+		return cmdutil.ExitUsage
+	}
 	s = s.ForCommand()
 	root := Tree(s) //nolint:contextcheck // commands get the context from ExecuteContext
 	root.SetArgs(args)
