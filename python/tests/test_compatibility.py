@@ -8,17 +8,17 @@ import pytest
 import hearth_spark
 
 RELEASED_SIGNATURES = [
-    "connect(*, requirements=None, secrets=None, conf=None, queue=None, python=None, restart=False)",
-    "submit(application, args=(), *, name=None, requirements=None, python=None, secrets=None, env=None, conf=None,"
-    " queue=None, flags=())",
-    "get_job(id_or_name)",
+    "connect(*, requirements=None, secrets=None, conf=None, queue=None, python=None, restart=False, cluster=None)",
+    "submit(application, args=(), *, name=None, requirements=None, python=None, packages=None, secrets=None,"
+    " env=None, conf=None, queue=None, flags=(), cluster=None)",
+    "get_job(id_or_name, *, cluster=None)",
     "Job(id)",
     "Job.info(self)",
     "Job.kill(self)",
     "Job.logs(self, *, follow=False)",
     "Job.wait(self, timeout=None)",
-    "airflow.HearthSparkOperator(*, application, args=(), requirements=None, python=None, secrets=None, env=None,"
-    " conf=None, hearth_queue=None, flags=(), **kwargs)",
+    "airflow.HearthSparkOperator(*, application, args=(), requirements=None, python=None, packages=None,"
+    " secrets=None, env=None, conf=None, hearth_queue=None, flags=(), cluster=None, **kwargs)",
 ]
 
 
@@ -35,7 +35,7 @@ def test_a_signature_only_gains_optional_keywords(released):
     assert inspect.Signature(got) == want
 
 
-def test_attributes_and_errors_remain():
+def test_attributes_and_errors_remain(cluster):
     assert {"id", "state", "url"} <= set(dir(hearth_spark.Job("driver-20261130061500-0003")))
     for error in [hearth_spark.JobFailedError, hearth_spark.JobNotFoundError, hearth_spark.ServerInUseError]:
         assert issubclass(error, hearth_spark.HearthError)

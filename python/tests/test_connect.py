@@ -6,12 +6,22 @@ from unittest.mock import Mock
 import pytest
 
 import hearth_spark
+from hearth_spark import _cli
 from hearth_spark._connect import IMPORT_TIME, check_client
 
 
 def test_a_server_that_cannot_start_raises_the_reason(cluster):
     with pytest.raises(hearth_spark.HearthError, match=r"cannot start: .*Spark"):
         hearth_spark.connect(conf={"spark.executorEnv.HEARTH_SPARK_VERSION": "4.1"})
+
+
+def test_an_empty_conf_removes_only_the_saved_conf(cluster, monkeypatch):
+    _cli.call("spark connect start", "--spark-version=4.1", "--conf=spark.a=1", "--queue=default")
+    start = Mock()  # without a version, a cluster that has no Spark refuses the server
+    monkeypatch.setattr("hearth_spark._connect._start_server", start)
+    monkeypatch.setattr("hearth_spark._connect._open", Mock())
+    hearth_spark.connect(conf={})
+    assert start.call_args_list[0].args[2] == ["--conf=spark.a=", "--conf=spark.executorEnv.HEARTH_SPARK_VERSION="]
 
 
 def test_a_missing_client_gets_the_pip_command():
@@ -27,7 +37,7 @@ def test_a_full_pyspark_of_another_series_is_not_overwritten_with_the_client(mon
         check_client("4.1")
 
 
-def test_an_edit_of_an_imported_module_gets_a_warning(monkeypatch, tmp_path, recwarn):
+def test_an_edit_of_an_imported_module_gets_a_warning(cluster, monkeypatch, tmp_path, recwarn):
     monkeypatch.setattr("hearth_spark._connect._start_server", Mock())
     monkeypatch.setattr("hearth_spark._connect._open", Mock())
     files = {"shop/edited.py": 1, "shop/unchanged.py": -1, "shop/.venv/site-packages/library.py": 1, "other.py": 1}

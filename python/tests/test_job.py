@@ -1,6 +1,7 @@
 import select
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
 
@@ -37,6 +38,28 @@ def test_submit_passes_its_arguments_and_shows_warnings(script, capsys):
     job.kill()
 
 
+def test_no_value_is_on_a_command_line(script, children):
+    value = "hunter2\n\N{SNOWMAN}"
+    job = hearth_spark.submit(script, [value], env={"A": value}, conf={"spark.a": value}, flags=["-eB=" + value])
+    assert "hunter2" not in repr([child.args for child in children])
+    assert "A=" + value in _cli.call("job show", "--submission", job.id)["env"]
+    job.kill()
+    with pytest.raises(hearth_spark.HearthError, match="NUL"):
+        hearth_spark.submit(script, env={"A": "1\0--replace"})
+
+
+def test_none_sets_nothing_and_an_empty_value_clears(script, monkeypatch):
+    call = Mock(wraps=_cli.call)
+    monkeypatch.setattr(_cli, "call", call)
+    conf = {"spark.a": None, "spark.jars": [], "spark.b": ["x", "y"]}
+    job = hearth_spark.submit(script, packages=[], secrets={}, env={"A": None, "B": ""}, conf=conf)
+    want = ("--packages=", "--env=B=", "--conf=spark.jars=", "--conf=spark.b=x,y", "--secret=")
+    assert call.call_args.args[2:-2] == want
+    job.kill()
+    with pytest.raises(TypeError, match="None"):
+        hearth_spark.submit(script, [None])
+
+
 def test_errors_name_the_problem(script):
     with pytest.raises(hearth_spark.HearthError, match="name that you gave for PASSWORD"):
         hearth_spark.submit(script, secrets={"PASSWORD": "no-such-secret"})
@@ -56,6 +79,22 @@ def test_logs_have_both_streams(shell_job):
     assert {"out\N{REPLACEMENT CHARACTER}", "err"} <= set(job.logs())
 
 
+def test_logs_never_splice_lines(shell_job, tmp_path):
+    seen = tmp_path / "seen"
+    job = shell_job(
+        f"echo first; printf %0100000d 0; echo err >&2; until [ -e {seen} ]; do sleep 0.05; done;"
+        "echo more >&2; printf end"
+    )
+    lines = set()
+    for line in job.logs(follow=True):
+        lines.add(line)
+        if line.endswith("err"):
+            seen.touch()
+    want = {"first", "err", "more", "0" * 100000 + "end"}
+    assert want <= lines
+    assert want <= set(job.logs())
+
+
 @pytest.mark.parametrize("code", [1, 124, 125])
 def test_wait_does_not_mistake_the_exit_code_of_a_job_for_its_own(shell_job, code):
     with pytest.raises(hearth_spark.JobFailedError, match=f"FAILED: .*{code}"):
@@ -67,7 +106,7 @@ def test_giving_up_leaves_the_job_and_no_child(shell_job, children):
     assert "started" in job.logs(follow=True)
     with pytest.raises(TimeoutError, match=job.id):
         job.wait(timeout=1)
-    with pytest.raises(KeyboardInterrupt), _cli.started(["wait", job.id], subprocess.PIPE, subprocess.PIPE):
+    with pytest.raises(KeyboardInterrupt), _cli.started("wait", [job.id], subprocess.PIPE, subprocess.PIPE):
         raise KeyboardInterrupt
     assert all(child.returncode is not None for child in children)
     assert job.state == "RUNNING"
@@ -83,7 +122,7 @@ def test_a_killed_python_leaves_no_child(shell_job):
     script = f"""
 import os, signal
 from hearth_spark import _cli
-with _cli.started(["logs", "--follow", "{job.id}"], stdout=1, stderr=2):
+with _cli.started("logs", ["--follow", "{job.id}"], stdout=1, stderr=2):
     os.kill(os.getpid(), signal.SIGKILL)
 """
     with subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE) as python:

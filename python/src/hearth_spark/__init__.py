@@ -1,7 +1,7 @@
 """Run Spark notebooks and jobs on a Hearth cluster.
 
-The package runs the `hearth` command of its wheel, so it uses the same cluster: that of a running `hearth dev`, of
-`hearth login`, or of variables such as `HEARTH_MASTERS`. The command's progress and warnings go to `sys.stderr`.
+The package runs the `hearth` command of its wheel, whose progress and warnings go to `sys.stderr`. A program uses the
+cluster that `hearth cluster current` prints at its first call, and stays there if you switch clusters meanwhile.
 
 Example:
     ```python

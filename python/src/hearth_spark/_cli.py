@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib import metadata
 from pathlib import Path
 from typing import IO, Any
@@ -36,12 +36,12 @@ def binary() -> Path:
 
 
 def flags(**options: object) -> list[str]:
-    """Turns keyword arguments into flags. It skips None, and repeats the flag for each entry of a mapping."""
+    """Turns keyword arguments into flags. It repeats the flag for each entry of a mapping, and skips any None."""
     result = []
     for name, value in options.items():
         flag = "--" + name.replace("_", "-")
         if isinstance(value, Mapping):
-            result += [f"{flag}={key}={text(entry)}" for key, entry in value.items()]
+            result += [f"{flag}={key}={text(entry)}" for key, entry in value.items() if entry is not None]
         elif value is not None:
             result.append(f"{flag}={text(value)}")
     return result
@@ -53,7 +53,14 @@ def text(value: object) -> str:
         return str(value).lower()
     if isinstance(value, os.PathLike):
         return os.fsdecode(value)
+    if isinstance(value, list | tuple):
+        return ",".join(map(text, value))
     return str(value)
+
+
+def secret_flags(secrets: Mapping[str, str] | None) -> list[str]:
+    """Turns secrets into flags. An empty mapping becomes the empty flag, which clears the default or saved list."""
+    return flags(secret="" if secrets == {} else secrets)
 
 
 @contextmanager
@@ -72,11 +79,17 @@ def stopped_with_python(pid: int) -> Iterator[None]:
 
 
 @contextmanager
-def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[subprocess.Popen[str]]:
-    """Starts the command, and stops it when the block ends, as it does after Ctrl-C."""
+def started(
+    command: str, args: list[str], stdout: int | IO[bytes], stderr: int, env: Mapping[str, str] | None = None
+) -> Iterator[subprocess.Popen[str]]:
+    """Starts the command, and stops it when the block ends, as it does after Ctrl-C.
+
+    The arguments go through a pipe, because every user of the machine can read a command line.
+    """
     with subprocess.Popen(
-        [binary(), *args],
-        stdin=subprocess.DEVNULL,
+        [binary(), f"--stdin-args={len(args)}", *command.split()],
+        env=env,
+        stdin=subprocess.PIPE,
         stdout=stdout,
         stderr=stderr,
         encoding="utf-8",
@@ -84,6 +97,10 @@ def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[s
     ) as process:
         try:
             with stopped_with_python(process.pid):
+                assert process.stdin
+                with suppress(BrokenPipeError), open(process.stdin.fileno(), "wb", closefd=False) as stdin:
+                    stdin.write(b"".join(os.fsencode(arg) + b"\0" for arg in args))
+                process.stdin.close()
                 yield process
         finally:
             process.terminate()
@@ -93,13 +110,13 @@ def started(args: list[str], stdout: int | IO[bytes], stderr: int) -> Iterator[s
                 process.kill()
 
 
-def call(command: str, *args: str) -> Any:
+def call(command: str, *args: str, env: Mapping[str, str] | None = None) -> Any:
     """Returns the JSON output of a command, and copies its messages to sys.stderr, which a notebook shows.
 
     A command with output has succeeded, because the exit code of `hearth wait` is that of the job.
     """
-    argv = [*command.split(), "--output=json", *args]
-    with tempfile.TemporaryFile() as stdout, started(argv, stdout, subprocess.PIPE) as process:
+    argv = ["--output=json", *args]
+    with tempfile.TemporaryFile() as stdout, started(command, argv, stdout, subprocess.PIPE, env) as process:
         assert process.stderr
         messages = []
         for line in process.stderr:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _cli
 from ._cli import StrPath
+from ._cluster import Cluster, choose, pin
 from ._errors import HearthError, ServerInUseError
 
 if TYPE_CHECKING:
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from ._session import Session
 
 OWN_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+
+ARGUMENT_PROPERTIES = {f"spark.executorEnv.HEARTH_{name}" for name in ("REQUIREMENTS", "PYTHON", "SECRETS", "QUEUE")}
 
 # Python does not record when it imported a module. Notebooks import this package at about the same time.
 IMPORT_TIME = time.time()
@@ -36,6 +39,7 @@ def connect(
     queue: str | None = None,
     python: str | None = None,
     restart: bool = False,
+    cluster: str | None = None,
 ) -> SparkSession:
     """Returns a session on your Spark Connect server, and starts the server if necessary.
 
@@ -48,11 +52,14 @@ def connect(
     Args:
         requirements: A project's directory, a requirements file or a `pylock.toml`, for your UDFs.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
-        conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`.
+        conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`. They are added to the
+            saved ones. A value of `""` removes one property, and `{}` removes all.
         queue: The queue to run in.
         python: The server's Python version. The default is that of this process, which UDFs need.
             Pass `""` to accept the workers' own version.
         restart: Whether to replace the server in any case, which ends the sessions of your other notebooks.
+        cluster: A name from `hearth cluster list`. It becomes the program's cluster, which later calls of `connect`,
+            `submit` and `get_job` use too. Until then, that is the cluster that was current at the first call.
 
     Returns:
         An ordinary Spark Connect session, which moves to another master if its master fails.
@@ -70,13 +77,16 @@ def connect(
     """
     if requirements and python is None:
         python = OWN_PYTHON
-    secret = "" if secrets == {} else secrets  # an empty flag clears the saved list
-    flags = _cli.flags(requirements=requirements, python=python, secret=secret, conf=conf, queue=queue)
-    session = _open(_start_server("restart" if restart else "start", flags))
+    chosen = choose(cluster)
+    pin(chosen)
+    if conf == {}:
+        conf = dict.fromkeys(_saved_conf(chosen), "")
+    flags = _cli.flags(requirements=requirements, python=python, conf=conf, queue=queue) + _cli.secret_flags(secrets)
+    session = _open(chosen, _start_server(chosen, "restart" if restart else "start", flags))
     # A server that is given a version loses the libraries of its hosts, so first see whether it needs one.
     if python is None and session.has_other_python():
         print(f"hearth: the server has another Python version; asking for {OWN_PYTHON}", file=sys.stderr)
-        session = _open(_start_server("start", _cli.flags(python=OWN_PYTHON)))
+        session = _open(chosen, _start_server(chosen, "start", _cli.flags(python=OWN_PYTHON)))
     if requirements:
         _warn_about_edits(Path(requirements).expanduser().resolve())
     return session.spark
@@ -103,30 +113,37 @@ def _is_edited(module: object, project: Path) -> bool:
     return path.is_relative_to(project) and path.is_file() and path.stat().st_mtime > IMPORT_TIME
 
 
-def _start_server(command: str, flags: list[str]) -> Any:
+def _saved_conf(cluster: Cluster) -> list[str]:
+    """Returns the names of the saved properties, except those that hold other arguments of connect()."""
+    servers = cluster.call("spark connect list")["servers"]
+    names = [entry.partition("=")[0] for server in servers if server["own"] for entry in server["properties"]]
+    return [name for name in names if name not in ARGUMENT_PROPERTIES]
+
+
+def _start_server(cluster: Cluster, command: str, flags: list[str]) -> Any:
     global _current
     try:
-        return _cli.call("spark connect " + command, "--wait", *flags)
+        return cluster.call("spark connect " + command, "--wait", *flags)
     except ServerInUseError as error:
-        if _current is None or "has 1 open session" not in str(error):
+        if _current is None or _current.cluster != cluster or "has 1 open session" not in str(error):
             problem = _cli.IN_USE.search(str(error))
             advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
             raise ServerInUseError(f"{problem[0] if problem else error}. {advice}") from None
     _current.close()  # it may be the only session
     _current = None
-    return _start_server(command, flags)
+    return _start_server(cluster, command, flags)
 
 
-def _open(server: Any) -> Session:
+def _open(cluster: Cluster, server: Any) -> Session:
     global _current
     check_client(server["connection"]["spark_series"])
     from ._session import Session  # only connect() needs PySpark
 
     if _current is not None:
-        if _current.job == server["job"] and _current.works():
+        if _current.cluster == cluster and _current.job == server["job"] and _current.works():
             return _current
-        _current.close(release=False)
-    _current = Session(server["job"], server["connection"])
+        _current.close(release=_current.cluster != cluster)
+    _current = Session(cluster, server["job"], server["connection"])
     _current.register()
     return _current
 

@@ -1,10 +1,11 @@
 import subprocess
 from collections.abc import Generator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from . import _cli
 from ._cli import StrPath
+from ._cluster import Cluster, choose
 from ._errors import JobFailedError
 
 
@@ -12,7 +13,7 @@ from ._errors import JobFailedError
 class Job:
     """A job on the cluster, from `submit` or `get_job`. It keeps running when your program exits.
 
-    Every property and method asks the cluster, and raises `HearthError` if that fails.
+    Every property and method asks the cluster that the job is on, and raises `HearthError` if that fails.
 
     Attributes:
         id: The job's ID, such as `driver-20261130061500-0003`.
@@ -27,6 +28,7 @@ class Job:
     """
 
     id: str
+    _cluster: Cluster = field(default_factory=choose, kw_only=True, repr=False)
 
     @property
     def state(self) -> str:
@@ -36,11 +38,11 @@ class Job:
     @property
     def url(self) -> str:
         """The job's page in the web UI, or an empty string if the web UI is off."""
-        return str(_cli.call("job show", "--url", "--", self.id)["url"])
+        return str(self._cluster.call("job show", "--url", "--", self.id)["url"])
 
     def info(self) -> dict[str, Any]:
         """Returns the output of `hearth job show -o json`, with keys such as `reason` and `exit_code`."""
-        return dict(_cli.call("job show", "--", self.id))
+        return dict(self._cluster.call("job show", "--", self.id))
 
     def wait(self, timeout: float | None = None) -> None:
         """Waits until the job has finished, including its retries. A timeout or Ctrl-C leaves the job running.
@@ -53,7 +55,7 @@ class Job:
             TimeoutError: The job is still active after `timeout`.
         """
         limit = None if timeout is None else f"{max(timeout, 1):.3f}s"
-        job = _cli.call("wait", *_cli.flags(timeout=limit), "--", self.id)
+        job = self._cluster.call("wait", *_cli.flags(timeout=limit), "--", self.id)
         if job["state"] != "FINISHED":
             raise JobFailedError(f"job {self.id} {job['state']}: {job['reason']}")
 
@@ -69,8 +71,8 @@ class Job:
         Raises:
             HearthError: Some of the output is missing. The rest has been yielded.
         """
-        args = ["logs", *_cli.flags(follow=follow), "--", self.id]
-        with _cli.started(args, subprocess.PIPE, subprocess.STDOUT) as process:
+        args = [*_cli.flags(follow=follow), "--", self.id]
+        with _cli.started("logs", args, subprocess.PIPE, subprocess.STDOUT, self._cluster.environ()) as process:
             assert process.stdout
             last_message = ""
             for line in process.stdout:
@@ -82,7 +84,7 @@ class Job:
 
     def kill(self) -> None:
         """Kills the job, and waits until its processes have exited. It does nothing if the job has already ended."""
-        _cli.call("kill", "--wait", "--", self.id)
+        self._cluster.call("kill", "--wait", "--", self.id)
 
 
 def submit(
@@ -92,13 +94,18 @@ def submit(
     name: str | None = None,
     requirements: StrPath | None = None,
     python: str | None = None,
+    packages: Sequence[str] | None = None,
     secrets: Mapping[str, str] | None = None,
     env: Mapping[str, object] | None = None,
     conf: Mapping[str, object] | None = None,
     queue: str | None = None,
     flags: Sequence[StrPath] = (),
+    cluster: str | None = None,
 ) -> Job:
     """Uploads a Spark application and submits it as a job, without waiting for it to start.
+
+    `None` sets nothing, also as a value in `env`, `conf` or `secrets`. An empty value clears the cluster's default, as
+    in `packages=[]`, `secrets={}` or `conf={"spark.jars": []}`.
 
     Args:
         application: A local Python file or jar, or a URL that the workers can read.
@@ -106,19 +113,21 @@ def submit(
         name: The job's name. The default is the file's name.
         requirements: A project's directory, a requirements file or a `pylock.toml`.
         python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
+        packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
         env: Environment variables of the driver.
         conf: Spark properties, such as `{"spark.executor.memory": "8g"}`.
         queue: The queue to run in.
         flags: Other flags of `hearth spark submit`, such as `["--retries", "2"]`, except `--schedule` and those
-            for waiting and output.
+            for waiting, output and choosing a cluster.
+        cluster: A name from `hearth cluster list`, for this job only. The default is the program's cluster.
 
     Returns:
         The new job.
 
     Raises:
         HearthError: An argument is invalid, or the cluster is unreachable or refuses the job.
-        TypeError: `args` or `flags` is one string instead of a list.
+        TypeError: `args` or `flags` is one string instead of a list, or contains `None`, or `flags` chooses a cluster.
 
     Example:
         ```python
@@ -128,26 +137,34 @@ def submit(
     """
     if isinstance(args, str) or isinstance(flags, str):
         raise TypeError("args and flags must be lists, with one entry for each word")
+    args, flags = list(args), list(flags)
+    if any(word is None for word in [*args, *flags]):
+        raise TypeError('args and flags must not contain None: leave it out, or pass ""')
+    if any(str(flag).partition("=")[0] in ("--cluster", "--masters", "--config") for flag in flags):
+        raise TypeError("flags must not choose a cluster, because the Job would not know it: pass cluster=NAME")
     options = _cli.flags(
         detach=True,
         name=name,
         requirements=requirements,
         python=python,
-        secret=secrets,
+        packages=packages,
         env=env,
         conf=conf,
         queue=queue,
     )
+    options += _cli.secret_flags(secrets)
     options += map(_cli.text, flags)
-    job = _cli.call("spark submit", *options, "--", _cli.text(application), *map(str, args))
-    return Job(job["id"])
+    chosen = choose(cluster)
+    job = chosen.call("spark submit", *options, "--", _cli.text(application), *map(str, args))
+    return Job(job["id"], _cluster=chosen)
 
 
-def get_job(id_or_name: str) -> Job:
+def get_job(id_or_name: str, *, cluster: str | None = None) -> Job:
     """Finds a job that is active or in the history.
 
     Args:
         id_or_name: A job's ID, or a name, which means your latest job of that name.
+        cluster: A name from `hearth cluster list`, for this job only. The default is the program's cluster.
 
     Returns:
         The job.
@@ -160,4 +177,5 @@ def get_job(id_or_name: str) -> Job:
         hearth_spark.get_job("nightly").kill()
         ```
     """
-    return Job(_cli.call("job show", "--", id_or_name)["id"])
+    chosen = choose(cluster)
+    return Job(chosen.call("job show", "--", id_or_name)["id"], _cluster=chosen)

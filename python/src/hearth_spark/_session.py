@@ -15,6 +15,7 @@ from pyspark.sql.functions import udtf
 from pyspark.sql.types import StructType
 from pyspark.sql.udtf import AnalyzeResult
 
+from ._cluster import Cluster
 from ._errors import HearthError
 from ._failover import FailoverChannel
 
@@ -50,12 +51,13 @@ class MastersChannelBuilder(ChannelBuilder):
 
 
 class Session:
-    """A SparkSession, and the ID of the job that is its server."""
+    """A SparkSession, and the cluster and ID of the job that is its server."""
 
-    def __init__(self, job: str, connection: dict[str, Any]) -> None:
+    def __init__(self, cluster: Cluster, job: str, connection: dict[str, Any]) -> None:
         if not is_remote():
             # Without this, the functions of a full PySpark look for a local JVM. Its own builder sets it too.
             os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
+        self.cluster = cluster
         self.job = job
         self.spark = SparkSession.builder.channelBuilder(MastersChannelBuilder(connection)).create()
         atexit.register(self.close)  # PySpark would leave the session on the server for an hour

@@ -7,7 +7,6 @@ from typing import Any
 
 from airflow.sdk import BaseOperator, Context
 
-from . import _cli
 from ._cli import StrPath
 from ._errors import HearthError, JobNotFoundError
 from ._job import Job, get_job, submit
@@ -31,11 +30,13 @@ class HearthSparkOperator(BaseOperator):
         args: The application's arguments.
         requirements: A project's directory, a requirements file or a `pylock.toml`.
         python: A Python version such as `"3.12"`.
+        packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a Hearth secret.
         env: Environment variables of the driver.
         conf: Spark properties.
         hearth_queue: Hearth's queue, because `queue` is Airflow's.
         flags: Other flags of `hearth spark submit`, except `--name`, with which a retry finds the job.
+        cluster: A name from `hearth cluster list` on Airflow's worker. The default is the current cluster there.
         **kwargs: Arguments of Airflow's `BaseOperator`, such as `task_id` and `retries`.
 
     Example:
@@ -49,11 +50,13 @@ class HearthSparkOperator(BaseOperator):
         "args",
         "requirements",
         "python",
+        "packages",
         "secrets",
         "env",
         "conf",
         "hearth_queue",
         "flags",
+        "cluster",
     )
 
     def __init__(
@@ -63,11 +66,13 @@ class HearthSparkOperator(BaseOperator):
         args: Sequence[object] = (),
         requirements: StrPath | None = None,
         python: str | None = None,
+        packages: Sequence[str] | None = None,
         secrets: Mapping[str, str] | None = None,
         env: Mapping[str, object] | None = None,
         conf: Mapping[str, object] | None = None,
         hearth_queue: str | None = None,
         flags: Sequence[StrPath] = (),
+        cluster: str | None = None,
         **kwargs: Any,
     ) -> None:
         super().__init__(**kwargs)
@@ -75,11 +80,13 @@ class HearthSparkOperator(BaseOperator):
         self.args = args
         self.requirements = requirements
         self.python = python
+        self.packages = packages
         self.secrets = secrets
         self.env = env
         self.conf = conf
         self.hearth_queue = hearth_queue
         self.flags = flags
+        self.cluster = cluster
         self._job_name = ""
         self._killed = False
 
@@ -110,17 +117,17 @@ class HearthSparkOperator(BaseOperator):
         self._killed = True
         if self._job_name:
             with suppress(JobNotFoundError):
-                get_job(self._job_name).kill()
+                get_job(self._job_name, cluster=self.cluster).kill()
 
     def _attach(self, instance: Any) -> Job | None:
         """Returns the job of an earlier try, if it has succeeded or still can."""
         if instance.try_number <= 1:
             return None
         try:
-            job = get_job(_job_name(instance))
+            job = get_job(_job_name(instance), cluster=self.cluster)
             if job.state not in ("WAITING", "RUNNING", "FINISHED"):
                 return None
-            submission = _cli.call("job show", "--submission", job.id)
+            submission = job._cluster.call("job show", "--submission", job.id)
         except JobNotFoundError:
             return None
         if f"{_MAX_TRIES}={instance.max_tries}" not in submission["env"]:
@@ -134,11 +141,13 @@ class HearthSparkOperator(BaseOperator):
             self.args,
             requirements=self.requirements,
             python=self.python,
+            packages=self.packages,
             secrets=self.secrets,
             env={**(self.env or {}), _MAX_TRIES: instance.max_tries},
             conf=self.conf,
             queue=self.hearth_queue,
             flags=[*self.flags, "--name", _job_name(instance), "--replace"],
+            cluster=self.cluster,
         )
         self.log.info("Submitted %s", job.id)
         return job
