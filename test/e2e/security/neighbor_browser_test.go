@@ -74,7 +74,7 @@ func TestWebSession_ANeighborCannotUseTheCookie(t *testing.T) {
 // registerInDev starts an application whose UI is page, and returns the path of that UI.
 func registerInDev(t *testing.T, u e2e.DevUser, name, page string) string {
 	t.Helper()
-	login, err := config.ReadLogin(config.FindDevLogin(u.Env).Dir)
+	login, err := config.FindLogins(u.Env).Read(config.DevCluster)
 	if err != nil {
 		t.Fatal(err)
 	}
