@@ -115,7 +115,7 @@ def submit(
         python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
-        env: Environment variables of the driver.
+        env: Environment variables of the driver and the executors.
         conf: Spark properties, such as `{"spark.executor.memory": "8g"}`.
         queue: The queue to run in.
         flags: Other flags of `hearth spark submit`, such as `["--retries", "2"]`, except `--schedule` and those

@@ -32,7 +32,7 @@ class HearthSparkOperator(BaseOperator):
         python: A Python version such as `"3.12"`.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a Hearth secret.
-        env: Environment variables of the driver.
+        env: Environment variables of the driver and the executors.
         conf: Spark properties.
         hearth_queue: Hearth's queue, because `queue` is Airflow's.
         flags: Other flags of `hearth spark submit`, except `--name`, with which a retry finds the job.
