@@ -12,7 +12,9 @@ type StartConnectServerRequest struct {
 	Restart bool
 	// ResetProperties removes the caller's saved properties before Properties are added.
 	ResetProperties bool
-	// Properties are Spark properties to save. An empty value removes one.
+	// Unset is like ResetProperties for the properties with these names.
+	Unset []string
+	// Properties are Spark properties to save. An empty value removes one, and clears a default list too.
 	Properties map[string]string
 }
 

@@ -49,7 +49,7 @@ func (s *UserServerService) StartConnectServer(
 		return api.SubmitJobResponse{}, s.Leader.NotLeader()
 	}
 	owner := auth.CallerOf(ctx).QualifiedName()
-	if len(req.Properties) > 0 { // two notebooks that start together must not both replace the server
+	if len(req.Properties)+len(req.Unset) > 0 { // two notebooks that start together must not both replace the server
 		if _, busy := s.changing.LoadOrStore(owner, true); busy {
 			return api.SubmitJobResponse{}, fmt.Errorf(
 				"%w: another request is changing your Spark Connect server", model.ErrUnavailable)
@@ -60,6 +60,9 @@ func (s *UserServerService) StartConnectServer(
 	saved, hadServer := s.View().UserServer(owner)
 	if hadServer && !req.ResetProperties {
 		maps.Copy(props, saved.Properties)
+	}
+	for _, name := range req.Unset {
+		delete(props, name)
 	}
 	maps.Copy(props, req.Properties)
 	spec, err := s.specWithoutEmptyValues(call.Principal, props)

@@ -21,7 +21,7 @@ def test_an_empty_conf_removes_only_the_saved_conf(cluster, monkeypatch):
     monkeypatch.setattr("hearth_spark._connect._start_server", start)
     monkeypatch.setattr("hearth_spark._connect._open", Mock())
     hearth_spark.connect(conf={})
-    assert start.call_args_list[0].args[2] == ["--conf=spark.a=", "--conf=spark.executorEnv.HEARTH_SPARK_VERSION="]
+    assert start.call_args_list[0].args[2] == ["--unset=spark.a", "--unset=spark.executorEnv.HEARTH_SPARK_VERSION"]
 
 
 def test_a_missing_client_gets_the_pip_command():

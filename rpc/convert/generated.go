@@ -2219,6 +2219,7 @@ func StartConnectServerRequestFromProto(source *v1.StartConnectServerRequest) ap
 	if source != nil {
 		apiStartConnectServerRequest.Restart = (*source).Restart
 		apiStartConnectServerRequest.ResetProperties = (*source).ResetProperties
+		apiStartConnectServerRequest.Unset = (*source).Unset
 		apiStartConnectServerRequest.Properties = (*source).Properties
 	}
 	return apiStartConnectServerRequest
@@ -2229,6 +2230,7 @@ func StartConnectServerRequestToProto(source api.StartConnectServerRequest) *v1.
 	clusterv1StartConnectServerRequest.Restart = source.Restart
 	clusterv1StartConnectServerRequest.ResetProperties = source.ResetProperties
 	clusterv1StartConnectServerRequest.Properties = source.Properties
+	clusterv1StartConnectServerRequest.Unset = source.Unset
 	return &clusterv1StartConnectServerRequest
 }
 

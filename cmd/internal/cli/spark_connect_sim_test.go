@@ -48,11 +48,12 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect start -c spark.b=3", cmdutil.ExitOK)
 		wantServer(2048, "spark.b=3", "spark.driver.memory=2g")
 		s.want("settings set spark.jars.packages=org:iceberg:1", cmdutil.ExitOK)
-		for own, want := range map[string]string{"org:pg:1": "org:pg:1,org:iceberg:1", "": ""} {
-			s.want("spark connect restart --packages="+own, cmdutil.ExitOK)
+		for _, step := range [][2]string{{"--packages=org:pg:1", "org:pg:1,org:iceberg:1"}, {"--packages=", ""}, {"--unset=spark.jars.packages", "org:iceberg:1"}} {
+			flag, want := step[0], step[1]
+			s.want("spark connect restart "+flag, cmdutil.ExitOK)
 			d, _ := c.View().Job(runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Driver)
 			if got := d.Spec.SparkProperties["spark.jars.packages"]; got != want {
-				t.Errorf("with --packages=%s, got %q, want %q", own, got, want)
+				t.Errorf("with %s, got %q, want %q", flag, got, want)
 			}
 		}
 		s.want("spark connect restart --reset", cmdutil.ExitOK)

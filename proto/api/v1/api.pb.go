@@ -10,12 +10,11 @@
 package apiv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2713,48 +2712,45 @@ func file_api_v1_api_proto_rawDescGZIP() []byte {
 	return file_api_v1_api_proto_rawDescData
 }
 
-var (
-	file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
-	file_api_v1_api_proto_goTypes  = []any{
-		(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
-		(*SparkApplication)(nil),       // 1: hearth.api.v1.SparkApplication
-		(*Driver)(nil),                 // 2: hearth.api.v1.Driver
-		(*JobRef)(nil),                 // 3: hearth.api.v1.JobRef
-		(*KillRequest)(nil),            // 4: hearth.api.v1.KillRequest
-		(*ListRequest)(nil),            // 5: hearth.api.v1.ListRequest
-		(*ListResponse)(nil),           // 6: hearth.api.v1.ListResponse
-		(*StatusResponse)(nil),         // 7: hearth.api.v1.StatusResponse
-		(*Explanation)(nil),            // 8: hearth.api.v1.Explanation
-		(*Wait)(nil),                   // 9: hearth.api.v1.Wait
-		(*Job)(nil),                    // 10: hearth.api.v1.Job
-		(*Executor)(nil),               // 11: hearth.api.v1.Executor
-		(*LogsRequest)(nil),            // 12: hearth.api.v1.LogsRequest
-		(*LogsResponse)(nil),           // 13: hearth.api.v1.LogsResponse
-		(*RerunRequest)(nil),           // 14: hearth.api.v1.RerunRequest
-		(*Submission)(nil),             // 15: hearth.api.v1.Submission
-		(*ListWebhooksRequest)(nil),    // 16: hearth.api.v1.ListWebhooksRequest
-		(*ListWebhooksResponse)(nil),   // 17: hearth.api.v1.ListWebhooksResponse
-		(*Webhook)(nil),                // 18: hearth.api.v1.Webhook
-		(*SetScheduleRequest)(nil),     // 19: hearth.api.v1.SetScheduleRequest
-		(*SetScheduleResponse)(nil),    // 20: hearth.api.v1.SetScheduleResponse
-		(*ListSchedulesRequest)(nil),   // 21: hearth.api.v1.ListSchedulesRequest
-		(*ListSchedulesResponse)(nil),  // 22: hearth.api.v1.ListSchedulesResponse
-		(*ScheduleRef)(nil),            // 23: hearth.api.v1.ScheduleRef
-		(*RunScheduleRequest)(nil),     // 24: hearth.api.v1.RunScheduleRequest
-		(*ChangeScheduleResponse)(nil), // 25: hearth.api.v1.ChangeScheduleResponse
-		(*ScheduleStatusResponse)(nil), // 26: hearth.api.v1.ScheduleStatusResponse
-		(*Schedule)(nil),               // 27: hearth.api.v1.Schedule
-		(*Run)(nil),                    // 28: hearth.api.v1.Run
-		nil,                            // 29: hearth.api.v1.SubmitRequest.ResourcesEntry
-		nil,                            // 30: hearth.api.v1.SubmitRequest.EnvEntry
-		nil,                            // 31: hearth.api.v1.SubmitRequest.FilesEntry
-		nil,                            // 32: hearth.api.v1.SubmitRequest.RequireEntry
-		nil,                            // 33: hearth.api.v1.SubmitRequest.PreferEntry
-		nil,                            // 34: hearth.api.v1.SubmitRequest.SecretsEntry
-		nil,                            // 35: hearth.api.v1.SparkApplication.ConfEntry
-	}
-)
-
+var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_api_v1_api_proto_goTypes = []any{
+	(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
+	(*SparkApplication)(nil),       // 1: hearth.api.v1.SparkApplication
+	(*Driver)(nil),                 // 2: hearth.api.v1.Driver
+	(*JobRef)(nil),                 // 3: hearth.api.v1.JobRef
+	(*KillRequest)(nil),            // 4: hearth.api.v1.KillRequest
+	(*ListRequest)(nil),            // 5: hearth.api.v1.ListRequest
+	(*ListResponse)(nil),           // 6: hearth.api.v1.ListResponse
+	(*StatusResponse)(nil),         // 7: hearth.api.v1.StatusResponse
+	(*Explanation)(nil),            // 8: hearth.api.v1.Explanation
+	(*Wait)(nil),                   // 9: hearth.api.v1.Wait
+	(*Job)(nil),                    // 10: hearth.api.v1.Job
+	(*Executor)(nil),               // 11: hearth.api.v1.Executor
+	(*LogsRequest)(nil),            // 12: hearth.api.v1.LogsRequest
+	(*LogsResponse)(nil),           // 13: hearth.api.v1.LogsResponse
+	(*RerunRequest)(nil),           // 14: hearth.api.v1.RerunRequest
+	(*Submission)(nil),             // 15: hearth.api.v1.Submission
+	(*ListWebhooksRequest)(nil),    // 16: hearth.api.v1.ListWebhooksRequest
+	(*ListWebhooksResponse)(nil),   // 17: hearth.api.v1.ListWebhooksResponse
+	(*Webhook)(nil),                // 18: hearth.api.v1.Webhook
+	(*SetScheduleRequest)(nil),     // 19: hearth.api.v1.SetScheduleRequest
+	(*SetScheduleResponse)(nil),    // 20: hearth.api.v1.SetScheduleResponse
+	(*ListSchedulesRequest)(nil),   // 21: hearth.api.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),  // 22: hearth.api.v1.ListSchedulesResponse
+	(*ScheduleRef)(nil),            // 23: hearth.api.v1.ScheduleRef
+	(*RunScheduleRequest)(nil),     // 24: hearth.api.v1.RunScheduleRequest
+	(*ChangeScheduleResponse)(nil), // 25: hearth.api.v1.ChangeScheduleResponse
+	(*ScheduleStatusResponse)(nil), // 26: hearth.api.v1.ScheduleStatusResponse
+	(*Schedule)(nil),               // 27: hearth.api.v1.Schedule
+	(*Run)(nil),                    // 28: hearth.api.v1.Run
+	nil,                            // 29: hearth.api.v1.SubmitRequest.ResourcesEntry
+	nil,                            // 30: hearth.api.v1.SubmitRequest.EnvEntry
+	nil,                            // 31: hearth.api.v1.SubmitRequest.FilesEntry
+	nil,                            // 32: hearth.api.v1.SubmitRequest.RequireEntry
+	nil,                            // 33: hearth.api.v1.SubmitRequest.PreferEntry
+	nil,                            // 34: hearth.api.v1.SubmitRequest.SecretsEntry
+	nil,                            // 35: hearth.api.v1.SparkApplication.ConfEntry
+}
 var file_api_v1_api_proto_depIdxs = []int32{
 	29, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
 	30, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry

@@ -10,12 +10,11 @@
 package clusterv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2173,45 +2172,42 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_common_proto_rawDescData
 }
 
-var (
-	file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_common_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
-	file_cluster_v1_common_proto_goTypes   = []any{
-		ErrorCode(0),            // 0: hearth.cluster.v1.ErrorCode
-		(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
-		(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
-		(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
-		(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
-		(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
-		(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
-		(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
-		(*Overhead)(nil),        // 8: hearth.cluster.v1.Overhead
-		(*Command)(nil),         // 9: hearth.cluster.v1.Command
-		(*File)(nil),            // 10: hearth.cluster.v1.File
-		(*ProcessSpec)(nil),     // 11: hearth.cluster.v1.ProcessSpec
-		(*Python)(nil),          // 12: hearth.cluster.v1.Python
-		(*ProcessView)(nil),     // 13: hearth.cluster.v1.ProcessView
-		(*JobSpec)(nil),         // 14: hearth.cluster.v1.JobSpec
-		(*OwnSettings)(nil),     // 15: hearth.cluster.v1.OwnSettings
-		(*SparkSpec)(nil),       // 16: hearth.cluster.v1.SparkSpec
-		(*JobSpecView)(nil),     // 17: hearth.cluster.v1.JobSpecView
-		(*Artifact)(nil),        // 18: hearth.cluster.v1.Artifact
-		(*LogRequest)(nil),      // 19: hearth.cluster.v1.LogRequest
-		(*LogChunk)(nil),        // 20: hearth.cluster.v1.LogChunk
-		(*DrainTerms)(nil),      // 21: hearth.cluster.v1.DrainTerms
-		(*PageRequest)(nil),     // 22: hearth.cluster.v1.PageRequest
-		nil,                     // 23: hearth.cluster.v1.Profile.ResourcesEntry
-		nil,                     // 24: hearth.cluster.v1.ProcessSpec.RequireEntry
-		nil,                     // 25: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
-		nil,                     // 26: hearth.cluster.v1.ProcessSpec.SecretsEntry
-		nil,                     // 27: hearth.cluster.v1.ProcessView.RequireEntry
-		nil,                     // 28: hearth.cluster.v1.JobSpec.PreferEntry
-		nil,                     // 29: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
-		nil,                     // 30: hearth.cluster.v1.OwnSettings.PropertiesEntry
-		nil,                     // 31: hearth.cluster.v1.JobSpecView.PreferEntry
-	}
-)
-
+var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_cluster_v1_common_proto_goTypes = []any{
+	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
+	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
+	(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
+	(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
+	(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
+	(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
+	(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
+	(*Overhead)(nil),        // 8: hearth.cluster.v1.Overhead
+	(*Command)(nil),         // 9: hearth.cluster.v1.Command
+	(*File)(nil),            // 10: hearth.cluster.v1.File
+	(*ProcessSpec)(nil),     // 11: hearth.cluster.v1.ProcessSpec
+	(*Python)(nil),          // 12: hearth.cluster.v1.Python
+	(*ProcessView)(nil),     // 13: hearth.cluster.v1.ProcessView
+	(*JobSpec)(nil),         // 14: hearth.cluster.v1.JobSpec
+	(*OwnSettings)(nil),     // 15: hearth.cluster.v1.OwnSettings
+	(*SparkSpec)(nil),       // 16: hearth.cluster.v1.SparkSpec
+	(*JobSpecView)(nil),     // 17: hearth.cluster.v1.JobSpecView
+	(*Artifact)(nil),        // 18: hearth.cluster.v1.Artifact
+	(*LogRequest)(nil),      // 19: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 20: hearth.cluster.v1.LogChunk
+	(*DrainTerms)(nil),      // 21: hearth.cluster.v1.DrainTerms
+	(*PageRequest)(nil),     // 22: hearth.cluster.v1.PageRequest
+	nil,                     // 23: hearth.cluster.v1.Profile.ResourcesEntry
+	nil,                     // 24: hearth.cluster.v1.ProcessSpec.RequireEntry
+	nil,                     // 25: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+	nil,                     // 26: hearth.cluster.v1.ProcessSpec.SecretsEntry
+	nil,                     // 27: hearth.cluster.v1.ProcessView.RequireEntry
+	nil,                     // 28: hearth.cluster.v1.JobSpec.PreferEntry
+	nil,                     // 29: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+	nil,                     // 30: hearth.cluster.v1.OwnSettings.PropertiesEntry
+	nil,                     // 31: hearth.cluster.v1.JobSpecView.PreferEntry
+}
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
 	23, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry

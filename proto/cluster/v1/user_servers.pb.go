@@ -29,8 +29,10 @@ type StartConnectServerRequest struct {
 	// Replaces an existing server. Other properties replace only an unused one.
 	Restart         bool `protobuf:"varint,1,opt,name=restart,proto3" json:"restart,omitempty"`
 	ResetProperties bool `protobuf:"varint,2,opt,name=reset_properties,json=resetProperties,proto3" json:"reset_properties,omitempty"`
-	// Spark properties to save, up to 16 KiB in all. An empty value removes one.
-	Properties    map[string]string `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Spark properties to save, up to 16 KiB in all. An empty value removes one, and clears a default list too.
+	Properties map[string]string `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Names of saved properties to remove first.
+	Unset         []string `protobuf:"bytes,4,rep,name=unset,proto3" json:"unset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -82,6 +84,13 @@ func (x *StartConnectServerRequest) GetResetProperties() bool {
 func (x *StartConnectServerRequest) GetProperties() map[string]string {
 	if x != nil {
 		return x.Properties
+	}
+	return nil
+}
+
+func (x *StartConnectServerRequest) GetUnset() []string {
+	if x != nil {
+		return x.Unset
 	}
 	return nil
 }
@@ -364,13 +373,14 @@ var File_cluster_v1_user_servers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\n" +
-	"\x1dcluster/v1/user_servers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xfd\x01\n" +
+	"\x1dcluster/v1/user_servers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x93\x02\n" +
 	"\x19StartConnectServerRequest\x12\x18\n" +
 	"\arestart\x18\x01 \x01(\bR\arestart\x12)\n" +
 	"\x10reset_properties\x18\x02 \x01(\bR\x0fresetProperties\x12\\\n" +
 	"\n" +
 	"properties\x18\x03 \x03(\v2<.hearth.cluster.v1.StartConnectServerRequest.PropertiesEntryR\n" +
-	"properties\x1a=\n" +
+	"properties\x12\x14\n" +
+	"\x05unset\x18\x04 \x03(\tR\x05unset\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +

@@ -10,12 +10,11 @@
 package replogv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -6928,68 +6927,65 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var (
-	file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
-	file_replog_v1_entities_proto_goTypes  = []any{
-		(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
-		(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-		(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-		(*Group)(nil),             // 3: hearth.replog.v1.Group
-		(*Grant)(nil),             // 4: hearth.replog.v1.Grant
-		(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
-		(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
-		(*Label)(nil),             // 7: hearth.replog.v1.Label
-		(*Offer)(nil),             // 8: hearth.replog.v1.Offer
-		(*Worker)(nil),            // 9: hearth.replog.v1.Worker
-		(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
-		(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
-		(*Drain)(nil),             // 12: hearth.replog.v1.Drain
-		(*Master)(nil),            // 13: hearth.replog.v1.Master
-		(*Profile)(nil),           // 14: hearth.replog.v1.Profile
-		(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
-		(*File)(nil),              // 16: hearth.replog.v1.File
-		(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
-		(*Python)(nil),            // 18: hearth.replog.v1.Python
-		(*JobSpec)(nil),           // 19: hearth.replog.v1.JobSpec
-		(*OwnSettings)(nil),       // 20: hearth.replog.v1.OwnSettings
-		(*SparkSpec)(nil),         // 21: hearth.replog.v1.SparkSpec
-		(*NumberedProfile)(nil),   // 22: hearth.replog.v1.NumberedProfile
-		(*ProfileCount)(nil),      // 23: hearth.replog.v1.ProfileCount
-		(*Failure)(nil),           // 24: hearth.replog.v1.Failure
-		(*Exclusion)(nil),         // 25: hearth.replog.v1.Exclusion
-		(*CauseCount)(nil),        // 26: hearth.replog.v1.CauseCount
-		(*Job)(nil),               // 27: hearth.replog.v1.Job
-		(*Executor)(nil),          // 28: hearth.replog.v1.Executor
-		(*BatchProgress)(nil),     // 29: hearth.replog.v1.BatchProgress
-		(*Gang)(nil),              // 30: hearth.replog.v1.Gang
-		(*BatchIndex)(nil),        // 31: hearth.replog.v1.BatchIndex
-		(*Suspect)(nil),           // 32: hearth.replog.v1.Suspect
-		(*Artifact)(nil),          // 33: hearth.replog.v1.Artifact
-		(*HistoryRecord)(nil),     // 34: hearth.replog.v1.HistoryRecord
-		(*CachedResult)(nil),      // 35: hearth.replog.v1.CachedResult
-		(*AuditLine)(nil),         // 36: hearth.replog.v1.AuditLine
-		(*Token)(nil),             // 37: hearth.replog.v1.Token
-		(*StoredSecret)(nil),      // 38: hearth.replog.v1.StoredSecret
-		(*SnapshotHeader)(nil),    // 39: hearth.replog.v1.SnapshotHeader
-		(*SnapshotRecord)(nil),    // 40: hearth.replog.v1.SnapshotRecord
-		(*Removal)(nil),           // 41: hearth.replog.v1.Removal
-		(*SnapshotTrailer)(nil),   // 42: hearth.replog.v1.SnapshotTrailer
-		(*UserLimits)(nil),        // 43: hearth.replog.v1.UserLimits
-		(*Footprint)(nil),         // 44: hearth.replog.v1.Footprint
-		(*Hold)(nil),              // 45: hearth.replog.v1.Hold
-		(*UsageRecord)(nil),       // 46: hearth.replog.v1.UsageRecord
-		(*UserServer)(nil),        // 47: hearth.replog.v1.UserServer
-		(*EventLog)(nil),          // 48: hearth.replog.v1.EventLog
-		(*JobKey)(nil),            // 49: hearth.replog.v1.JobKey
-		(*NamedJob)(nil),          // 50: hearth.replog.v1.NamedJob
-		(*Notice)(nil),            // 51: hearth.replog.v1.Notice
-		(*Schedule)(nil),          // 52: hearth.replog.v1.Schedule
-		(*Span)(nil),              // 53: hearth.replog.v1.Span
-		(*Run)(nil),               // 54: hearth.replog.v1.Run
-		(*JobEvent)(nil),          // 55: hearth.replog.v1.JobEvent
-	}
-)
-
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_replog_v1_entities_proto_goTypes = []any{
+	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
+	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
+	(*Group)(nil),             // 3: hearth.replog.v1.Group
+	(*Grant)(nil),             // 4: hearth.replog.v1.Grant
+	(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
+	(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
+	(*Label)(nil),             // 7: hearth.replog.v1.Label
+	(*Offer)(nil),             // 8: hearth.replog.v1.Offer
+	(*Worker)(nil),            // 9: hearth.replog.v1.Worker
+	(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
+	(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
+	(*Drain)(nil),             // 12: hearth.replog.v1.Drain
+	(*Master)(nil),            // 13: hearth.replog.v1.Master
+	(*Profile)(nil),           // 14: hearth.replog.v1.Profile
+	(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
+	(*File)(nil),              // 16: hearth.replog.v1.File
+	(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
+	(*Python)(nil),            // 18: hearth.replog.v1.Python
+	(*JobSpec)(nil),           // 19: hearth.replog.v1.JobSpec
+	(*OwnSettings)(nil),       // 20: hearth.replog.v1.OwnSettings
+	(*SparkSpec)(nil),         // 21: hearth.replog.v1.SparkSpec
+	(*NumberedProfile)(nil),   // 22: hearth.replog.v1.NumberedProfile
+	(*ProfileCount)(nil),      // 23: hearth.replog.v1.ProfileCount
+	(*Failure)(nil),           // 24: hearth.replog.v1.Failure
+	(*Exclusion)(nil),         // 25: hearth.replog.v1.Exclusion
+	(*CauseCount)(nil),        // 26: hearth.replog.v1.CauseCount
+	(*Job)(nil),               // 27: hearth.replog.v1.Job
+	(*Executor)(nil),          // 28: hearth.replog.v1.Executor
+	(*BatchProgress)(nil),     // 29: hearth.replog.v1.BatchProgress
+	(*Gang)(nil),              // 30: hearth.replog.v1.Gang
+	(*BatchIndex)(nil),        // 31: hearth.replog.v1.BatchIndex
+	(*Suspect)(nil),           // 32: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 33: hearth.replog.v1.Artifact
+	(*HistoryRecord)(nil),     // 34: hearth.replog.v1.HistoryRecord
+	(*CachedResult)(nil),      // 35: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 36: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 37: hearth.replog.v1.Token
+	(*StoredSecret)(nil),      // 38: hearth.replog.v1.StoredSecret
+	(*SnapshotHeader)(nil),    // 39: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 40: hearth.replog.v1.SnapshotRecord
+	(*Removal)(nil),           // 41: hearth.replog.v1.Removal
+	(*SnapshotTrailer)(nil),   // 42: hearth.replog.v1.SnapshotTrailer
+	(*UserLimits)(nil),        // 43: hearth.replog.v1.UserLimits
+	(*Footprint)(nil),         // 44: hearth.replog.v1.Footprint
+	(*Hold)(nil),              // 45: hearth.replog.v1.Hold
+	(*UsageRecord)(nil),       // 46: hearth.replog.v1.UsageRecord
+	(*UserServer)(nil),        // 47: hearth.replog.v1.UserServer
+	(*EventLog)(nil),          // 48: hearth.replog.v1.EventLog
+	(*JobKey)(nil),            // 49: hearth.replog.v1.JobKey
+	(*NamedJob)(nil),          // 50: hearth.replog.v1.NamedJob
+	(*Notice)(nil),            // 51: hearth.replog.v1.Notice
+	(*Schedule)(nil),          // 52: hearth.replog.v1.Schedule
+	(*Span)(nil),              // 53: hearth.replog.v1.Span
+	(*Run)(nil),               // 54: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 55: hearth.replog.v1.JobEvent
+}
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
 	43, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits

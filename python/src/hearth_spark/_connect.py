@@ -79,9 +79,9 @@ def connect(
         python = OWN_PYTHON
     chosen = choose(cluster)
     pin(chosen)
-    if conf == {}:
-        conf = dict.fromkeys(_saved_conf(chosen), "")
     flags = _cli.flags(requirements=requirements, python=python, conf=conf, queue=queue) + _cli.secret_flags(secrets)
+    if conf == {}:
+        flags += [f"--unset={name}" for name in _saved_conf(chosen)]
     session = _open(chosen, _start_server(chosen, "restart" if restart else "start", flags))
     # A server that is given a version loses the libraries of its hosts, so first see whether it needs one.
     if python is None and session.has_other_python():

@@ -177,6 +177,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	fs.StringArrayVar(&secrets, "secret", nil, sparkSecretUsage+`; replaces the saved list, and "" clears it`)
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
 	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
+	fs.StringArrayVar(&req.Unset, "unset", nil, "remove this saved `PROPERTY`, so its default applies (repeatable)")
 	var python pythonFlags
 	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
 	shared := []string{
