@@ -2,6 +2,7 @@ package requirements
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -80,23 +81,12 @@ func (r *Reader) addConfiguredIndexes(lines []string) ([]string, error) {
 	if len(unlocked) == 0 {
 		return lines, nil
 	}
-	config, err := r.uvSettings(r.dir)
+	r.warnOfFallThrough(lines)
+	config, err := r.machineSettings(hasDefault)
 	if err != nil {
 		return nil, err
 	}
-	if !hasDefault { // in pip, a file's --index-url also replaces the extra indexes
-		pip := r.pipSettings()
-		config.indexes, config.noIndex = append(config.indexes, pip.indexes...), config.noIndex || pip.noIndex
-	}
-	var main index
 	for _, x := range config.indexes {
-		if x.Default && !hasDefault {
-			if main.URL != "" && !sameURL(main.URL, x.URL) {
-				return nil, fmt.Errorf("%s and %s name different package indexes; to choose one, %s or %s",
-					main.origin, x.origin, main.ignore, x.ignore)
-			}
-			main = x
-		}
 		replaced := x.Default && hasDefault
 		isNamed := slices.ContainsFunc(named, func(location string) bool { return sameURL(location, x.URL) })
 		added := config.bindings(x, unlocked)
@@ -110,18 +100,98 @@ func (r *Reader) addConfiguredIndexes(lines []string) ([]string, error) {
 		if len(added) == 0 {
 			continue
 		}
-		if err := model.CheckRequirementURLs(x.URL); err != nil {
-			return nil, fmt.Errorf("%s names a package index with a password, which masters would store unencrypted; "+
-				"in a requirements file, name that index as https://USER:${NAME}@HOST/PATH and pass NAME as a secret, "+
-				"or %s if the job needs no package from there", x.origin, x.ignore)
+		if err := r.checkNeedsNoPassword(x); err != nil {
+			return nil, err
 		}
 		if !pypi.MatchString(x.URL) {
 			r.Warn("the job takes packages from %s, which %s names; to use the workers' own index, %s",
 				x.URL, x.origin, x.ignore)
 		}
-		lines = append(lines, added...)
+		lines = slices.Concat(lines, added, config.trust(x))
+	}
+	if config.noIndex {
+		lines = append(lines, "--no-index")
 	}
 	return lines, nil
+}
+
+// machineSettings combines the settings of uv and pip, because the user may install with either. hasDefault says that
+// the requirements have --index-url, which in pip also replaces the extra indexes.
+func (r *Reader) machineSettings(hasDefault bool) (*settings, error) {
+	config, err := r.uvSettings(r.dir, ".") // `uv pip install` searches from the current directory
+	if err != nil || hasDefault {
+		return config, err
+	}
+	pip := r.pipSettings()
+	pip.indexes = slices.DeleteFunc(pip.indexes, func(x index) bool { return x.Default && pypi.MatchString(x.URL) })
+	if main := config.defaultIndex(); main.URL != "" && !sameURL(main.URL, pip.defaultIndex().URL) {
+		// An index of pip's would then replace or outrank the one that uv uses.
+		for _, x := range pip.indexes {
+			known := slices.ContainsFunc(config.indexes, func(y index) bool { return sameURL(x.URL, y.URL) })
+			if !known && x.Format != flatFormat {
+				return nil, fmt.Errorf("%s and %s name different package indexes; to choose one, %s or %s",
+					main.origin, x.origin, main.ignore, x.ignore)
+			}
+		}
+	}
+	config.indexes, config.noIndex = append(config.indexes, pip.indexes...), config.noIndex || pip.noIndex
+	config.trustedHosts = append(config.trustedHosts, pip.trustedHosts...)
+	return config, nil
+}
+
+// defaultIndex returns the index that replaces PyPI, or the zero index.
+func (s *settings) defaultIndex() index {
+	for _, x := range s.indexes {
+		if x.Default {
+			return x
+		}
+	}
+	return index{}
+}
+
+// trust returns the lines that turn off the check of x's certificate, if the user has done that.
+func (s *settings) trust(x index) (lines []string) {
+	parsed, err := url.Parse(x.URL)
+	for _, host := range s.trustedHosts {
+		if err == nil && slices.Contains([]string{parsed.Host, parsed.Hostname()}, host) {
+			lines = append(lines, "--trusted-host "+host)
+		}
+	}
+	return lines
+}
+
+// checkNeedsNoPassword fails if workers would ask an index from this machine's settings without its password. Some
+// indexes then respond with 404, and uv goes on to PyPI. The password of a named index can come from the job's secrets.
+func (r *Reader) checkNeedsNoPassword(x index) error {
+	problem, netrc := "", r.netrcWith(x.URL)
+	switch {
+	case model.CheckRequirementURLs(x.URL) != nil:
+		problem = "with a password, which masters would store unencrypted"
+	case netrc != "" && x.Name == "" && !pypi.MatchString(x.URL):
+		problem = "whose password is in " + netrc + ", which workers lack"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%s names a package index %s; "+
+		"in a requirements file, name that index as https://USER:${NAME}@HOST/PATH and pass NAME as a secret, "+
+		"or %s if the job needs no package from there", x.origin, problem, x.ignore)
+}
+
+// warnOfFallThrough warns of an index with a password if there is another index to ask after it. uv cannot tell a
+// package that the index lacks from one that it hides.
+func (r *Reader) warnOfFallThrough(lines []string) {
+	hasExtra, hasPassword := false, false
+	for _, line := range lines {
+		option, value, _ := strings.Cut(line, " ")
+		hasExtra = hasExtra || option == "--extra-index-url"
+		if strings.HasSuffix(option, "index-url") && strings.Contains(value, "${") {
+			hasPassword = true
+		}
+	}
+	if hasExtra && hasPassword {
+		r.Warn("if your private index responds to a wrong password with 404, the job gets public packages of the " +
+			"same names; replace its line with `NAME --index-url URL` for each private package, or use a uv.lock")
+	}
 }
 
 // bindings returns the lines that apply [tool.uv.sources] to the requirements that come from x. `uv export` writes a
@@ -129,8 +199,10 @@ func (r *Reader) addConfiguredIndexes(lines []string) ([]string, error) {
 func (s *settings) bindings(x index, requirements []string) (lines []string) {
 	for _, line := range requirements {
 		name, _ := nameAndExtras(line)
-		if x.Name != "" && s.indexByPackage[name] == x.Name {
-			lines = append(lines, x.bind(name, markerOf(line)))
+		for _, source := range s.sources[name] {
+			if x.Name != "" && source.index == x.Name {
+				lines = append(lines, x.bind(withMarker(name, source.marker), markerOf(line)))
+			}
 		}
 	}
 	return lines

@@ -37,7 +37,16 @@ func TestReader_PassesOnTheIndexesOfThisMachine(t *testing.T) {
 		"password":             {env: password, says: "pass NAME as a secret"},
 		"password as a secret": {env: password, requirements: "--extra-index-url https://ann:${T}@p/simple/\na"},
 		"local wheels":         {file: "w/a-1.whl", env: "PIP_FIND_LINKS=w", says: "not from w"},
-		"only local wheels":    {env: "PIP_FIND_LINKS=/w PIP_NO_INDEX=1", want: "--find-links /w"},
+		"only local wheels":    {env: "PIP_FIND_LINKS=/w PIP_NO_INDEX=1", want: "--find-links /w\n--no-index"},
+		"pip names only PyPI":  {env: "UV_INDEX_URL=https://m PIP_INDEX_URL=https://pypi.org/simple", want: "--index-url https://m"},
+		"pip would outrank uv": {env: "UV_INDEX_URL=https://p PIP_EXTRA_INDEX_URL=https://m", says: "different package indexes"},
+		"trusted host":         {file: pipConf, text: mirror + "\ntrusted-host = m other", want: "--index-url https://m\n--trusted-host m"},
+		"password in netrc":    {file: ".netrc", text: "machine p password swordfish", env: "PIP_EXTRA_INDEX_URL=https://p", says: "which workers lack"},
+		"index that may hide":  {requirements: "--extra-index-url https://ann:${T}@p\na", says: "`NAME --index-url URL`"},
+		"list of sources": {
+			file: projectFile, text: "[tool.uv]\nindex = [{name = 'n', url = 'https://p', explicit = true}]\nsources.a = [{index = 'n', marker = 'os_name == \"posix\"'}]",
+			want: `a ; os_name == "posix" --index-url n=https://p`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			home, requirements := t.TempDir(), cmp.Or(tc.requirements, "a")
@@ -60,5 +69,27 @@ func TestReader_PassesOnTheIndexesOfThisMachine(t *testing.T) {
 				t.Errorf("got %q and the message %q (%v), want %q and %q", env.Requirements, said, err, want, tc.says)
 			}
 		})
+	}
+}
+
+func TestReader_FindsTheSettingsThatUVWould(t *testing.T) {
+	root := t.TempDir()
+	for path, text := range map[string]string{
+		"work/pyproject.toml":        "[tool.uv]\nworkspace.members = ['*']\nindex-url = 'https://p'",
+		"work/member/pyproject.toml": "[tool.uv]\npackage = false",
+		"work/member/r":              "a",
+		"outside/r":                  "a",
+	} {
+		_ = os.MkdirAll(filepath.Join(root, filepath.Dir(path)), 0o700)
+		if err := os.WriteFile(filepath.Join(root, path), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Chdir(root + "/work/member")
+	for _, file := range []string{"r", root + "/outside/r"} {
+		r := Reader{Env: []string{"HOME=" + root, "PIP_CONFIG_FILE=" + os.DevNull}, Warn: t.Logf}
+		if env, err := r.Read(t.Context(), file); env.Requirements != "a\n--index-url https://p" {
+			t.Errorf("%s: got %q, %v; want the workspace's index", file, env.Requirements, err)
+		}
 	}
 }

@@ -2,11 +2,14 @@ package requirements
 
 import (
 	"cmp"
+	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 var (
@@ -18,10 +21,14 @@ var (
 
 // settings is what the configuration files and variables of uv or pip say about the sources of packages.
 type settings struct {
-	indexes        []index // by precedence
-	noIndex        bool
-	indexByPackage map[string]string // from [tool.uv.sources]
+	indexes      []index // by precedence
+	noIndex      bool
+	trustedHosts []string
+	sources      map[string][]packageSource // from [tool.uv.sources], by package
 }
+
+// packageSource says that a package comes from the index with this name, where the marker holds.
+type packageSource struct{ index, marker string }
 
 // add appends an index, unless an earlier one replaces it.
 func (s *settings) add(x index) {
@@ -52,6 +59,7 @@ type uvTable struct {
 	Extra     []string `toml:"extra-index-url"`
 	FindLinks []string `toml:"find-links"`
 	NoIndex   bool     `toml:"no-index"`
+	Insecure  []string `toml:"allow-insecure-host"`
 	Sources   map[string]any
 	Pip       *uvTable
 }
@@ -74,15 +82,36 @@ func (s *settings) addTable(t *uvTable, file, ignore string) {
 		x.URL = requirementsFile{location: file}.sibling(x.URL)
 	}
 	s.noIndex = s.noIndex || t.NoIndex
-	for name, source := range t.Sources {
-		table, _ := source.(map[string]any)
-		s.indexByPackage[normalize(name)], _ = table["index"].(string)
+	s.trustedHosts = append(s.trustedHosts, t.Insecure...)
+	for name, value := range t.Sources {
+		if s.sources[normalize(name)] == nil {
+			s.sources[normalize(name)] = packageSources(value)
+		}
 	}
 }
 
-// uvSettings returns the settings that uv has in dir. It does not need uv.
-func (r *Reader) uvSettings(dir string) (*settings, error) {
-	s := &settings{indexByPackage: map[string]string{}}
+// packageSources reads an entry of [tool.uv.sources], which is a table or a list of tables.
+func packageSources(value any) (sources []packageSource) {
+	switch value := value.(type) {
+	case map[string]any:
+		name, _ := value["index"].(string)
+		marker, _ := value["marker"].(string)
+		return []packageSource{{index: name, marker: marker}}
+	case []map[string]any:
+		for _, table := range value {
+			sources = append(sources, packageSources(table)...)
+		}
+	case []any:
+		for _, table := range value {
+			sources = append(sources, packageSources(table)...)
+		}
+	}
+	return sources
+}
+
+// uvSettings returns the settings that uv has in any of dirs. It does not need uv.
+func (r *Reader) uvSettings(dirs ...string) (*settings, error) {
+	s := &settings{sources: map[string][]packageSource{}}
 	for _, x := range []index{
 		{origin: "UV_INDEX"},
 		{origin: "UV_EXTRA_INDEX_URL"},
@@ -94,8 +123,11 @@ func (r *Reader) uvSettings(dir string) (*settings, error) {
 		s.addAll(x, strings.Fields(strings.ReplaceAll(r.getenv(x.origin), ",", " "))...)
 	}
 	s.addTable(r.inline, r.script, "remove the index there")
-	files, ignore := r.uvFiles(dir)
+	files, ignore := r.uvFiles(dirs)
 	for _, file := range files {
+		if err := checkNotPlanted(file); err != nil {
+			return nil, fmt.Errorf("%w; move your files elsewhere, or %s", err, ignore)
+		}
 		var content struct {
 			uvTable
 			Tool struct{ UV *uvTable }
@@ -109,29 +141,68 @@ func (r *Reader) uvSettings(dir string) (*settings, error) {
 }
 
 // uvFiles returns the paths at which uv looks for its configuration, by precedence, and the value of index.ignore.
-func (r *Reader) uvFiles(dir string) (files []string, ignore string) {
+func (r *Reader) uvFiles(dirs []string) (files []string, ignore string) {
 	if file := r.getenv("UV_CONFIG_FILE"); file != "" {
 		return []string{file}, "unset UV_CONFIG_FILE"
 	}
 	if isTrue(r.getenv("UV_NO_CONFIG")) {
 		return nil, ""
 	}
-	for dir, _ = filepath.Abs(dir); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		var project pyproject
-		own := filepath.Join(dir, "uv.toml")
-		if readTOML(filepath.Join(dir, projectFile), &project) == nil && project.Tool.UV != nil {
-			files = []string{own, filepath.Join(dir, projectFile)}
-			break
-		}
-		if exists(own) {
-			files = []string{own}
-			break
-		}
+	for _, dir := range dirs {
+		files = append(files, projectConfigFiles(dir)...)
 	}
 	for _, dir := range append(r.configDirs(), "/etc") {
 		files = append(files, filepath.Join(dir, "uv", "uv.toml"))
 	}
 	return files, "set UV_NO_CONFIG=1"
+}
+
+// projectConfigFiles returns the paths of the nearest configuration in or above dir, and those of its workspace.
+func projectConfigFiles(dir string) (files []string) {
+	for dir, _ = filepath.Abs(dir); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		var project pyproject
+		own, shared := filepath.Join(dir, "uv.toml"), filepath.Join(dir, projectFile)
+		_ = readTOML(shared, &project) // uv also passes over a file that it cannot parse
+		isWorkspace := project.Tool.UV["workspace"] != nil
+		if len(files) > 0 && !isWorkspace {
+			continue
+		}
+		if exists(own) {
+			files = append(files, own)
+		}
+		if project.Tool.UV != nil {
+			files = append(files, shared)
+		}
+		if isWorkspace {
+			break
+		}
+	}
+	return files
+}
+
+// checkNotPlanted fails if another user has created path in a directory such as /tmp. That user must not choose the
+// packages of a job whose files lie below that directory.
+func checkNotPlanted(path string) error {
+	info, _ := os.Lstat(path)
+	parent, _ := os.Stat(filepath.Dir(path))
+	if info == nil || parent == nil || parent.Mode()&0o002 == 0 {
+		return nil
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Uid != 0 && int(stat.Uid) != os.Geteuid() {
+		return fmt.Errorf("%s belongs to another user, and lies in a directory to which anyone can write", path)
+	}
+	return nil
+}
+
+// netrcWith returns the user's netrc file if that has an entry for the host of an index, and otherwise "".
+func (r *Reader) netrcWith(location string) string {
+	parsed, err := url.Parse(location)
+	file := cmp.Or(r.getenv("NETRC"), r.getenv("HOME")+"/.netrc")
+	data, _ := os.ReadFile(file) // it is optional
+	if err != nil || !slices.Contains(strings.Fields(string(data)), parsed.Hostname()) {
+		return ""
+	}
+	return file
 }
 
 // configDirs returns the user's directory for configuration, and then the system's.
@@ -162,7 +233,8 @@ func (r *Reader) pipSettings() *settings {
 		return index{}, ""
 	}
 	_, noIndex := lookUp("no-index")
-	s := &settings{noIndex: isTrue(noIndex)}
+	_, trustedHosts := lookUp("trusted-host")
+	s := &settings{noIndex: isTrue(noIndex), trustedHosts: strings.Fields(trustedHosts)}
 	for _, key := range []string{"find-links", "extra-index-url", "index-url"} {
 		x, value := lookUp(key)
 		x.Default = key == "index-url"
@@ -182,7 +254,11 @@ func (r *Reader) pipFiles() []string {
 		return nil
 	}
 	home, configDirs := r.getenv("HOME"), r.configDirs()
-	dirs := []string{cmp.Or(r.getenv("VIRTUAL_ENV"), r.getenv("CONDA_PREFIX"), filepath.Join(r.dir, ".venv"))}
+	var dirs []string
+	venv := cmp.Or(r.getenv("VIRTUAL_ENV"), r.getenv("CONDA_PREFIX"), filepath.Join(r.dir, ".venv"))
+	if checkNotPlanted(venv) == nil {
+		dirs = append(dirs, venv)
+	}
 	if !exists(files[0]) {
 		dirs = append(dirs, home+macOS, configDirs[0]+"/pip", home+"/.pip")
 	}

@@ -156,6 +156,7 @@ func TestPythonSources_AStrangersPackageIsNeverUsed(t *testing.T) {
 func TestPythonSources_EveryWayToNameOne(t *testing.T) {
 	testtier.Long(t)
 	const extra, links = `need "--extra-index-url $PRIVATE" corp`, `need "--find-links $PRIVATE/corp/" corp`
+	const guide = `need "corp --index-url http://ann:\${TOKEN}@${PRIVATE#http://}" lib==2.0`
 	const password = "--requirements . -e UV_INDEX_OWN_USERNAME=ann -e UV_INDEX_OWN_PASSWORD=right"
 	newTwoIndexes(t).check(t, []sourceCase{
 		{name: "extra index", setUp: extra},
@@ -163,6 +164,8 @@ func TestPythonSources_EveryWayToNameOne(t *testing.T) {
 		{name: "extra index 500", setUp: extra, status: 500, fails: "500"},
 		{name: "extra index with a login page", setUp: extra, status: 200, fails: "no versions of corp"},
 		{name: "extra index down", setUp: "PRIVATE=http://" + testport.Unused(t).String() + "; " + extra, fails: "refused"},
+		{name: "the guide's recipe", setUp: guide, status: 404, flags: "--requirements . -e TOKEN=right"},
+		{name: "the guide's recipe 404", setUp: guide, status: 404, flags: "--requirements . -e TOKEN=expired", fails: "corp"},
 		{name: "only index 404", setUp: `need "-i $PRIVATE" corp`, status: 404, fails: "corp was not found"},
 		{name: "PyPI as the extra index", setUp: `need "-i $PRIVATE" "--extra-index-url https://pypi.org/simple" corp`},
 		{name: "like PyTorch", setUp: extra + " lib==2.0", fails: "`--find-links URL/NAME/`"},
@@ -211,4 +214,14 @@ func TestPythonSources_ARerunKeepsThem(t *testing.T) {
 	runIn(t, x.dir, "sh", "-ec", `entry=$(realpath "$(cat venv)/../.."); test -e "$entry"/*/indexes.toml; chmod -R u+w "$entry"; rm -r "$entry"`)
 	x.status.Store(http.StatusUnauthorized)
 	x.Run(t, "rerun", "--wait", "first").WantCode(t, 1).WantStderr(t, "401")
+}
+
+func TestPythonSources_ANeighborCannotChooseThem(t *testing.T) {
+	testtier.Long(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to create a file of another user")
+	}
+	x, shared := newTwoIndexes(t), t.TempDir()
+	runIn(t, shared, "sh", "-ec", `chmod 1777 .; mkdir mine; echo corp >mine/r.txt; echo "index-url = '$PUBLIC'" >uv.toml; chown 54321 uv.toml`)
+	x.Run(t, "submit", "--requirements", shared+"/mine/r.txt", "--", "true").WantCode(t, 2).WantStderr(t, "belongs to another user")
 }
