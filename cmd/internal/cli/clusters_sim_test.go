@@ -77,6 +77,9 @@ func TestSimClusters_SecondLoginRedirectsNothing(t *testing.T) {
 		want("webhook list"+strings.ReplaceAll(flags, "'", ""), 0, "`hearth webhook set"+flags+" NAME`")
 
 		want("cluster use work", 0)
+		want("spark submit --detach file:/trial.py --cluster dev", cmdutil.ExitUsage, "move it before file:/trial.py")
+		want("submit --detach trial --cluster="+testca.Cluster, cmdutil.ExitUsage, "move it before trial")
+		want("submit --detach -- trial --cluster dev", 0)
 		want("job show a", 0, "see hearth job show app-")
 		want("logout", 0, "logged out of work")
 		want("job list", cmdutil.ExitUsage, "no cluster is chosen")

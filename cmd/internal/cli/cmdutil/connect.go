@@ -91,8 +91,34 @@ func OpenSession(cmd *cobra.Command, s Streams, file string) (*Session, error) {
 	for _, w := range warnings {
 		cmd.PrintErrln("hearth: warning: " + w)
 	}
+	if err := checkTrailingCluster(cmd, s, conf); err != nil {
+		return nil, err
+	}
 	directHints(cmd, s, conf)
 	return NewSession(s, conf, "")
+}
+
+// checkTrailingCluster catches `hearth spark submit trial.py --cluster dev`. The flag would become the program's
+// argument, and the trial would run on the current cluster.
+func checkTrailingCluster(cmd *cobra.Command, s Streams, conf config.ClientConfig) error {
+	if cmd.ArgsLenAtDash() >= 0 || cmd.Flags().Changed("cluster") {
+		return nil
+	}
+	args := cmd.Flags().Args()
+	for i, arg := range args {
+		name, found := strings.CutPrefix(arg, "--cluster=")
+		if arg == "--cluster" && i+1 < len(args) {
+			name, found = args[i+1], true
+		}
+		if !found || name == conf.Cluster {
+			continue
+		}
+		if _, err := config.FindLogins(s.Env).Read(name); err == nil || name == config.DevCluster {
+			return Usagef("--cluster %s follows %s, so it would not choose the cluster: move it before %[2]s, "+
+				"or write -- before %[2]s if the flag is meant for the program", name, args[0])
+		}
+	}
+	return nil
 }
 
 // NewSession creates a client from conf. It presents token if conf has no token file.
