@@ -17,7 +17,7 @@ import (
 // options in a requirements file rank below the host's uv.toml, and there --find-links only adds candidates.
 
 // configureSources writes the two files that uv reads. They may hold passwords, so they do not outlast the script.
-const configureSources = `trap 'rm -rf uv.toml bound' EXIT
+const configureSources = `trap 'command -p rm -rf uv.toml bound' EXIT
 ` + expandVariables + ` <indexes.toml >uv.toml
 bound=
 [ ! -e bound.toml ] || { mkdir bound; bound=bound/pyproject.toml; ` + expandVariables + ` <bound.toml >$bound; }
