@@ -163,7 +163,8 @@ func (s *settings) trust(x index) (lines []string) {
 // checkNeedsNoPassword fails if workers would ask an index from this machine's settings without its password. Some
 // indexes then respond with 404, and uv goes on to PyPI. The password of a named index can come from the job's secrets.
 func (r *Reader) checkNeedsNoPassword(x index) error {
-	problem, netrc := "", r.netrcWith(x.URL)
+	var problem string
+	netrc := r.netrcWith(x.URL)
 	switch {
 	case model.CheckRequirementURLs(x.URL) != nil:
 		problem = "with a password, which masters would store unencrypted"

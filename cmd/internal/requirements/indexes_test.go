@@ -44,7 +44,8 @@ func TestReader_PassesOnTheIndexesOfThisMachine(t *testing.T) {
 		"password in netrc":    {file: ".netrc", text: "machine p password swordfish", env: "PIP_EXTRA_INDEX_URL=https://p", says: "which workers lack"},
 		"index that may hide":  {requirements: "--extra-index-url https://ann:${T}@p\na", says: "`NAME --index-url URL`"},
 		"list of sources": {
-			file: projectFile, text: "[tool.uv]\nindex = [{name = 'n', url = 'https://p', explicit = true}]\nsources.a = [{index = 'n', marker = 'os_name == \"posix\"'}]",
+			file: projectFile,
+			text: "[tool.uv]\nindex = [{name = 'n', url = 'https://p', explicit = true}]\nsources.a = [{index = 'n', marker = 'os_name == \"posix\"'}]",
 			want: `a ; os_name == "posix" --index-url n=https://p`,
 		},
 	} {

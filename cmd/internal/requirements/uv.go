@@ -105,5 +105,9 @@ func (r *Reader) lockedSources(ctx context.Context, dir, lock, export string, ar
 	if err != nil {
 		return nil, err
 	}
-	return bindAll(packages, config.indexes), nil
+	sources := bindAll(packages, config.indexes)
+	if config.noIndex { // offline hosts have this setting too, and with it uv refuses every binding
+		sources = append(sources, "--no-index")
+	}
+	return sources, nil
 }
