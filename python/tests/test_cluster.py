@@ -1,7 +1,8 @@
+import os
 import shutil
 import subprocess
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -37,12 +38,14 @@ def test_a_program_outlasts_a_switch_and_a_renewal(login_file, script):
         hearth_spark.submit(script)
 
 
+@patch.dict(os.environ)
 def test_connect_moves_the_program_but_not_its_jobs(login_file, script):
     job = hearth_spark.submit(script)
     with pytest.raises(hearth_spark.HearthError, match="dev is not running"):
         hearth_spark.connect(cluster="dev")
     with pytest.raises(hearth_spark.HearthError, match="dev is not running"):
         hearth_spark.submit(script)
+    assert "dev is not running" in subprocess.run([_cli.binary(), "status"], capture_output=True, text=True).stderr
     job.kill()
     with pytest.raises(hearth_spark.HearthError, match="before it was launched"):
         list(job.logs())

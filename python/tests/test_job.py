@@ -1,3 +1,4 @@
+import re
 import select
 import subprocess
 import sys
@@ -33,8 +34,7 @@ def test_submit_passes_its_arguments_and_shows_warnings(script, capsys):
     assert "A=1,2" in submission["env"]
     assert hearth_spark.get_job("-etl") == job
     assert job.state == "WAITING"
-    assert job.url.startswith("https://127.0.0.1:")
-    assert job.url.endswith("/jobs/" + job.id)
+    assert re.fullmatch(r"http://\w+\.localhost:\d+/jobs/" + job.id, job.url)
     job.kill()
 
 

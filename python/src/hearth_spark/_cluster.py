@@ -50,7 +50,10 @@ def choose(name: str | None = None) -> Cluster:
 
 
 def pin(cluster: Cluster) -> None:
-    """Makes a cluster the program's."""
+    """Makes a cluster the program's, and that of its child processes, such as a notebook's `!hearth`."""
+    for name, _ in _variables() - cluster.variables:
+        del os.environ[name]
+    os.environ.update(cluster.variables)
     _pinned[_variables()] = cluster
 
 

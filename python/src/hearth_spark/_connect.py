@@ -59,7 +59,8 @@ def connect(
             Pass `""` to accept the workers' own version.
         restart: Whether to replace the server in any case, which ends the sessions of your other notebooks.
         cluster: A name from `hearth cluster list`. It becomes the program's cluster, which later calls of `connect`,
-            `submit` and `get_job` use too. Until then, that is the cluster that was current at the first call.
+            `submit` and `get_job` use too, as do child processes. Until then, that is the cluster that was current
+            at the first call.
 
     Returns:
         An ordinary Spark Connect session, which moves to another master if its master fails.
@@ -78,7 +79,8 @@ def connect(
     if requirements and python is None:
         python = OWN_PYTHON
     chosen = choose(cluster)
-    pin(chosen)
+    if cluster is not None:
+        pin(chosen)
     flags = _cli.flags(requirements=requirements, python=python, conf=conf, queue=queue) + _cli.secret_flags(secrets)
     if conf == {}:
         flags += [f"--unset={name}" for name in _saved_conf(chosen)]
