@@ -231,7 +231,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
-	cmdutil.GroupFlags(cmd, "Property flags", "conf", "properties-file", "secret", "reset")
+	cmdutil.GroupFlags(cmd, "Property flags", "conf", "properties-file", "secret", "unset", "reset")
 	cmdutil.GroupFlags(cmd, "Dependency flags", "requirements", "python", "packages", "spark-version")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags", "wait", "output")
 }
