@@ -65,6 +65,7 @@ func HearthRules() Rules {
 			{"api", "model", "views show domain types"},
 			{"api", "spark/driverstate", "views show the states that Standalone has for a driver"},
 			{"spark/driverstate", "model", "the states derive from the job's record"},
+			{"spark/sparkconf", "model", "the secrets of a job are one of the lists that merge"},
 			{"model", "internal/safetext", "names and reasons are safe to display"},
 			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},

@@ -152,9 +152,9 @@ func TestSubmit_RejectsARetryDelayWithoutEffect(t *testing.T) {
 		"submit --retry-delay 1m":                               "add --retries",
 		"submit --retries 1 --retry-delay soon":                 `"--retry-delay" flag: must be a duration`,
 		"submit --retries 1 --retry-delay 1h --max-runtime 1h":  "no retry could start",
-		"submit --service --retry-delay 1m":                     "only for batch jobs and supervised drivers",
-		"submit --deploy-mode cluster --retry-delay 1m":         "add --supervise",
-		"spark submit --retry-delay 1m":                         "add --supervise",
+		"submit --service --retry-delay 1m":                     "only for batch jobs and drivers",
+		"submit --deploy-mode cluster --retry-delay 1m":         "add --retries or --supervise",
+		"spark submit --retry-delay 1m":                         "add --retries or --supervise",
 		"spark submit --supervise --retries 0 --retry-delay 1m": "raise --retries",
 	} {
 		code, _, stderr := runLine(t, strings.Fields(line+" file:/app.py")...)

@@ -16,7 +16,7 @@ const smokeVariable = "HEARTH_E2E_SPARK_SMOKE"
 
 // One worker has all releases, so its first one for a Scala version is wrong for most drivers. None of
 // them names its version. Traffic is encrypted, because masters must be able to ask through that.
-func TestSparkReleases_Smoke(t *testing.T) {
+func TestSparkAllocation_Smoke(t *testing.T) {
 	installs := slices.Concat(sparkInstalls(t)[:1], smokeInstalls(t))
 	c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, installs...)
 	requireSparkSecret(t, c)

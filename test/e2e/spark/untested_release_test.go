@@ -53,7 +53,7 @@ func TestSparkJava_PluginAcceptsTheTestedReleases(t *testing.T) {
 	})
 }
 
-func TestSparkReleases_PluginNoticesChangedInternals(t *testing.T) {
+func TestSparkAllocation_PluginNoticesChangedInternals(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		for _, tc := range []struct{ class, old, replacement, want string }{
 			{"ExecutorAllocationManager", "maxNumExecutors", "topNumExecutors", "maxNumExecutors"},
@@ -67,7 +67,7 @@ func TestSparkReleases_PluginNoticesChangedInternals(t *testing.T) {
 }
 
 // Without the plugin, the barrier stage runs only if dynamic allocation is off, as it is on Standalone.
-func TestSparkReleases_UntestedOneBehavesAsOnStandalone(t *testing.T) {
+func TestSparkAllocation_UntestedReleaseBehavesAsOnStandalone(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := clusterOf(t, s, 3)
 		script := writeScript(t, "app.py", `

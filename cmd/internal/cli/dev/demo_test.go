@@ -34,7 +34,7 @@ func TestDemo_ExitCodes(t *testing.T) {
 func TestLoginOf_NamesAStandbyIfThereIsOne(t *testing.T) {
 	leader, standby := demo.Master{Leader: true, SparkConnect: "a:1"}, demo.Master{SparkConnect: "b:1"}
 	for want, masters := range map[string][]demo.Master{"a:1": {leader}, "b:1": {leader, standby}} {
-		if got := loginOf(&demo.Cluster{Masters: masters}).Connect; got != want {
+		if got := loginOf(&demo.Cluster{Masters: masters}, "").Connect; got != want {
 			t.Errorf("%d masters: got %s, want %s", len(masters), got, want)
 		}
 	}
