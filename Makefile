@@ -152,7 +152,7 @@ fuzz:
 	@$(MAKE) hunt RUN=^Fuzz FUZZTIME=2m BUDGET=2h
 
 # The packages whose tests also run on macOS. Most other tests start a worker.
-MACOS_PACKAGES := $(addprefix ./cmd/internal/,cli/app cli/cmdutil cli/operator bundle loginfile)
+MACOS_PACKAGES := $(addprefix ./cmd/internal/,cli/job cli/cmdutil cli/operator bundle loginfile)
 # Nothing here shares the build cache with the other steps, so it compiles one architecture, without optimization.
 go_macos = GOGC=400 GOOS=darwin GOARCH=arm64 $(GO) $(1) -gcflags='all=-N -l -dwarf=false'
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/job"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -139,15 +139,15 @@ func addCommands(root *cobra.Command, s cmdutil.Streams, host hostCommands) {
 	host.worker.AddCommand(operator.NewWorkerList(s), operator.NewDrain(s, host.drainSelf), operator.NewUndrain(s))
 	tools := operator.NewOperator(s)
 	tools.AddCommand(host.recover)
-	run := app.NewRun(s)
+	run := job.NewRun(s)
 	runUsageError := run.FlagErrorFunc() // it has an exit code of its own
 	run.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return runUsageError(cmd, suggestFlag(cmd, err)) })
 
 	group("everyday", "Everyday commands:",
-		app.NewSpark(s), app.NewSubmit(s), app.NewJob(s), app.NewLogs(s), app.NewWhy(s), app.NewKill(s),
+		job.NewSpark(s), job.NewSubmit(s), job.NewJob(s), job.NewLogs(s), job.NewWhy(s), job.NewKill(s),
 		operator.NewStatus(s), operator.NewLogin(s))
 	group("jobs", "More commands for your jobs:",
-		app.NewWait(s), app.NewRerun(s), app.NewSchedule(s), operator.NewSecret(s), run, app.NewUsage(s),
+		job.NewWait(s), job.NewRerun(s), job.NewSchedule(s), operator.NewSecret(s), run, job.NewUsage(s),
 		operator.NewLogout(s))
 	group("operate", "Run a cluster:",
 		host.dev, host.demo, cluster, host.master, host.worker, operator.NewQueue(s),

@@ -13,9 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
+	"github.com/hearthd/hearth/cmd/internal/cli/job"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
 	"github.com/hearthd/hearth/workerd/admin"
@@ -28,8 +28,8 @@ var jsonOutputs = []struct {
 }{
 	{"job show, rerun, schedule run, spark submit, submit, wait", api.JobView{}},
 	{"job show --submission", api.SubmissionView{}},
-	{"job show --url", app.JobURLView{}},
-	{"spark connect start, spark connect restart", app.ConnectStartedView{}},
+	{"job show --url", job.JobURLView{}},
+	{"spark connect start, spark connect restart", job.ConnectStartedView{}},
 	{"cluster current", operator.CurrentClusterView{}},
 	{"cluster list", operator.LoginsView{}},
 	{"job list", api.JobsResponse{}},
@@ -48,7 +48,7 @@ var jsonOutputs = []struct {
 	{"schedule list", api.SchedulesView{}},
 	{"schedule show", api.ScheduleView{}},
 	{"schedule pause, schedule resume, schedule delete", cmdutil.DoneView{}},
-	{"submit, spark submit, with --schedule", app.ScheduledView{}},
+	{"submit, spark submit, with --schedule", job.ScheduledView{}},
 	{"settings get", operator.SettingsView{}},
 	{"settings get NAME", operator.SettingView{}},
 	{"settings set", operator.SettingsSetView{}},

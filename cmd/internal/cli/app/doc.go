@@ -1,2 +1,0 @@
-// Package app implements the commands that submit, inspect and kill jobs.
-package app

@@ -1,9 +1,0 @@
-package app
-
-import (
-	"testing"
-
-	"github.com/hearthd/hearth/test/leaktest"
-)
-
-func TestMain(m *testing.M) { leaktest.Main(m) }

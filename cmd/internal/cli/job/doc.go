@@ -1,0 +1,2 @@
+// Package job implements the commands that submit, inspect and kill jobs.
+package job

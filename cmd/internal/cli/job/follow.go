@@ -1,0 +1,302 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// followPause limits how often a follower fetches the list of executors.
+	followPause = 100 * time.Millisecond
+	// followPerWorker limits the executors that are followed on one worker, which serves a user 70 streams.
+	followPerWorker = 16
+	// followTotal keeps the streams well within a user's share of a master.
+	followTotal = 512
+	// followPace staggers the opening of streams, in groups of followPerWorker executors.
+	followPace = 20 * time.Millisecond
+	// followEvicted limits the concurrent reads from executors whose worker is unknown.
+	followEvicted = 4
+	// lostGrace is how long the output of a lost executor may take to arrive.
+	lostGrace = 5 * time.Second
+)
+
+// selection is a range of executors: from first on, or only first. The zero value selects all.
+type selection struct {
+	first  model.ExecutorID
+	only   bool
+	except map[model.ExecutorID]bool
+	// allNew is set if the job had no process when the command began, so that no output is too old for --tail.
+	allNew bool
+}
+
+func (s selection) includes(id model.ExecutorID) bool {
+	if s.except[id] {
+		return false
+	}
+	if s.only {
+		return id == s.first
+	}
+	return id >= s.first
+}
+
+// pick returns the selected executors that are not in seen, by ID, and adds them to it. Evicted
+// executors have no worker.
+func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.ExecutorView {
+	var out []api.ExecutorView
+	add := func(e api.ExecutorView) {
+		if s.includes(e.ID) && !seen[e.ID] {
+			seen[e.ID] = true
+			out = append(out, e)
+		}
+	}
+	for _, e := range p.executors {
+		add(e)
+	}
+	for id := range p.evictedIDs {
+		add(evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}))
+	}
+	slices.SortFunc(out, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}
+
+// evictedIDs yields the IDs of the evicted executors or attempts, in order. IDs are consecutive, so they are the
+// lowest ones that are not listed.
+func (p progress) evictedIDs(yield func(model.ExecutorID) bool) {
+	listed := make(map[model.ExecutorID]bool, len(p.executors))
+	for _, e := range p.executors {
+		listed[e.ID] = true
+	}
+	var id model.ExecutorID
+	if model.IsDriver(model.JobID(p.id)) {
+		id = 1
+	}
+	for left := p.evicted; left > 0; id++ {
+		if listed[id] {
+			continue
+		}
+		if !yield(id) {
+			return
+		}
+		left--
+	}
+}
+
+// terminatedIDs returns the set of the executors or attempts that have terminated.
+func (p progress) terminatedIDs() map[model.ExecutorID]bool {
+	ids := map[model.ExecutorID]bool{}
+	for id := range p.evictedIDs {
+		ids[id] = true
+	}
+	for _, e := range p.executors {
+		ids[e.ID] = e.Terminal
+	}
+	return ids
+}
+
+// evictedView is all that is known about a process whose record is evicted.
+func evictedView(ref model.ExecutorRef) api.ExecutorView {
+	return api.ExecutorView{Job: ref.Job, ID: ref.Executor, Terminal: true}
+}
+
+// describe names an executor with what is known about it.
+func (p progress) describe(e api.ExecutorView) string {
+	switch {
+	case e.Worker == "":
+		return refOf(e).String()
+	case p.job:
+		return fmt.Sprintf("%s (index %d) on %s, %s", refOf(e), e.JobIndex, e.ShownWorker(), e.State)
+	}
+	return fmt.Sprintf("%s on %s, %s", refOf(e), e.ShownWorker(), e.State)
+}
+
+// follow streams the output of the chosen executors, including future ones, until they or the
+// job have terminated. It returns the last view.
+func follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (api.JobView, error) {
+	v, err := awaitPlacement(ctx, c, out.notices, id, out.waitHint)
+	if err != nil {
+		return v, err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	f := &follower{
+		out: out, chosen: chosen, group: g, seen: map[model.ExecutorID]bool{}, active: map[model.ExecutorID]*followed{},
+		latest: map[int]*followed{},
+	}
+	tail := out.tail
+	if chosen.allNew {
+		tail = logTail{}
+	}
+	g.Go(func() error {
+		for {
+			p := progressOf(v)
+			f.update(ctx, p, tail)
+			tail = logTail{} // all output of later executors is new
+			if chosen.only && p.terminal && len(f.seen) == 0 {
+				return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, id, chosen.first)
+			}
+			foundTheOnlyOne := chosen.only && len(f.seen) > 0
+			noMoreToCome := p.terminal || foundTheOnlyOne
+			if noMoreToCome && len(f.active) == 0 {
+				return nil
+			}
+			if err := retry.Sleep(ctx, followPause); err != nil {
+				return err
+			}
+			next, err := c.WaitJob(ctx, model.JobID(id), p.changeIndex)
+			if err != nil {
+				return err
+			}
+			if progressOf(next).changeIndex >= p.changeIndex { // another master may lag
+				v = next
+			}
+		}
+	})
+	err = g.Wait()
+	return v, err
+}
+
+// followSlots are the semaphores that limit the followed executors of all applications of a job. The zero value
+// is ready, and safe for concurrent use.
+type followSlots struct {
+	mu       sync.Mutex
+	onWorker map[model.WorkerID]chan struct{}
+	total    chan struct{}
+}
+
+// of returns the semaphore of a worker, which is "" for evicted executors, and that of all workers.
+func (s *followSlots) of(worker model.WorkerID) (onWorker, total chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.total == nil {
+		s.total = make(chan struct{}, followTotal)
+		s.onWorker = map[model.WorkerID]chan struct{}{"": make(chan struct{}, followEvicted)}
+	}
+	if s.onWorker[worker] == nil {
+		s.onWorker[worker] = make(chan struct{}, followPerWorker)
+	}
+	return s.onWorker[worker], s.total
+}
+
+// follower starts one goroutine per executor. Only one goroutine may call its methods.
+type follower struct {
+	out    *logPrinter
+	chosen selection
+	group  *errgroup.Group
+	seen   map[model.ExecutorID]bool
+	active map[model.ExecutorID]*followed // not yet known to have terminated
+	latest map[int]*followed              // by job index
+}
+
+// followed is an executor whose logs are being copied.
+type followed struct {
+	exited  chan struct{}    // closed when final is set
+	final   api.ExecutorView // its last record
+	last    bool             // its reason is also that of the job
+	printed chan struct{}
+}
+
+// update starts following the new executors in p and tells the others if they have terminated.
+func (f *follower) update(ctx context.Context, p progress, tail logTail) {
+	for _, e := range f.chosen.pick(p, f.seen) {
+		f.start(ctx, p, e, tail)
+	}
+	for id, x := range f.active {
+		e := evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}) // unless it is listed
+		byID := func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }
+		if i, ok := slices.BinarySearchFunc(p.executors, id, byID); ok {
+			e = p.executors[i]
+		}
+		if !e.Terminal {
+			continue
+		}
+		x.final, x.last = e, p.terminal && p.serial && id == p.executors[len(p.executors)-1].ID
+		close(x.exited)
+		delete(f.active, id)
+	}
+}
+
+func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, tail logTail) {
+	x := &followed{exited: make(chan struct{}), printed: make(chan struct{})}
+	f.active[e.ID] = x
+	var previous *followed // the attempt whose output comes first
+	hasAttempts := p.job || model.IsDriver(e.Job)
+	if hasAttempts && e.Worker != "" {
+		previous = f.latest[e.JobIndex]
+		f.latest[e.JobIndex] = x
+	}
+	slots, total := f.out.slots.of(e.Worker)
+	f.group.Go(func() error {
+		defer close(x.printed)
+		if previous != nil {
+			<-previous.printed
+			if p.gang && e.JobIndex == 0 {
+				f.out.noticef("the gang has restarted")
+			}
+		}
+		acquire := func(pool chan struct{}, where string) {
+			select {
+			case pool <- struct{}{}:
+			default:
+				if !p.job && !e.Terminal {
+					f.out.noticef("warning: already following %d executors%s; %s has to wait",
+						cap(pool), where, refOf(e))
+				}
+				pool <- struct{}{} // holders return when ctx is canceled
+			}
+		}
+		acquire(slots, " on worker "+e.ShownWorker())
+		acquire(total, "")
+		_ = retry.Sleep(ctx, time.Duration(len(total)/followPerWorker)*followPace) // copy reports a canceled ctx
+		err := x.copy(ctx, f.out.copies(e, tail), !p.serial || f.out.merged)
+		<-total
+		<-slots
+		if fatal(err) {
+			return err
+		}
+		select {
+		case <-x.exited:
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		f.out.missing(x.final, err)
+		if x.final.Cause != model.CauseClean && x.final.Worker != "" && !x.last {
+			f.out.noticef("%s: %s", p.describe(x.final), x.final.Reason)
+		}
+		return nil
+	})
+}
+
+// copy follows an executor's streams concurrently. If the executor is lost, it stops after
+// lostGrace, because a stream from a frozen worker never ends.
+func (x *followed) copy(ctx context.Context, copies []*logCopy, lines bool) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-x.exited:
+			if x.final.State == model.ExecutorLost && retry.Sleep(ctx, lostGrace) == nil {
+				cancel(fmt.Errorf("worker %s is unreachable", x.final.ShownWorker()))
+			}
+		case <-ctx.Done():
+		}
+	}()
+	errs := make([]error, len(copies))
+	var wg sync.WaitGroup
+	for i, c := range copies {
+		c.lines = lines
+		wg.Go(func() { errs[i] = c.follow(ctx, x.exited) })
+	}
+	wg.Wait()
+	return cmp.Or(context.Cause(ctx), cmp.Or(errs...))
+}

@@ -1,0 +1,274 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+func newJobShow(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show JOB",
+		Short: "Show a job's state, its processes and what they use",
+		Long: `Show a job's state, its executors and, in cluster mode, the attempts of its driver.
+CORES and MEMORY are "used/allocated", or only the allocation if the use was not
+measured. After a process has exited, they have its mean cores and its peak memory.
+
+With --submission, the owner or an operator sees what was submitted instead: the
+command, environment, files, names of secrets, Spark properties and locked libraries.
+Values that look like passwords are masked.
+
+` + jobArgumentHelp,
+		Example: "  hearth job show etl.py\n  hearth job show driver-20261130061500-0003 --submission",
+		Args:    cobra.ExactArgs(1),
+	}
+	submission := cmd.Flags().Bool("submission", false, "show what was submitted")
+	onlyURL := cmd.Flags().Bool("url", false, "show only the address of the job's page in the web UI")
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		if *onlyURL {
+			return showJobURL(ctx, c, args[0])
+		}
+		if !*submission {
+			return showJob(ctx, c, args[0])
+		}
+		job, err := c.Job(ctx, api.JobRequest{ID: args[0]})
+		if err != nil {
+			return nil, nil, err
+		}
+		noteChosenJob(s.Err, args[0], job)
+		return showSubmission(ctx, c, api.SubmissionRequest{Job: string(job.ID)})
+	}
+	return cmdutil.ShowCommand(s, cmd, call)
+}
+
+func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
+	job, err := c.Job(ctx, api.JobRequest{ID: text})
+	return job, func(w io.Writer) error { return printJob(w, job) }, err
+}
+
+// JobURLView is the JSON output of `hearth job show --url`.
+type JobURLView struct {
+	Version int    `json:"version"`
+	URL     string `json:"url"` // empty if no master serves the web UI
+}
+
+func showJobURL(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
+	job, err := c.Job(ctx, api.JobRequest{ID: text})
+	if err != nil {
+		return nil, nil, err
+	}
+	cluster, err := c.Status(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	v := JobURLView{Version: api.ViewVersion}
+	if base := cmdutil.WebURL(c.Config, cluster); base != "" {
+		v.URL = strings.TrimSuffix(base, "/") + "/jobs/" + string(job.ID)
+	}
+	return v, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, v.URL)
+		return err
+	}, nil
+}
+
+// field prints one line of a description, unless its value is empty.
+func field(w io.Writer, label, value string) {
+	if value != "" {
+		cmdutil.Paragraph(w, fmt.Sprintf("%-11s ", label), safetext.Line(value))
+	}
+}
+
+func fieldf(w io.Writer, label, format string, args ...any) {
+	field(w, label, fmt.Sprintf(format, args...))
+}
+
+// formatTime formats a timestamp both exactly and as an age. It returns "" for an empty one.
+func formatTime(rfc3339 string) string {
+	if rfc3339 == "" {
+		return ""
+	}
+	at := cmdutil.Time(rfc3339)
+	return fmt.Sprintf("%s (%s)", at.Exact(), at)
+}
+
+// printJob prints the state of a job, then its processes, then what it uses and what it has asked for.
+func printJob(w io.Writer, v api.JobView) error {
+	name := v.Name
+	if v.AppName != "" {
+		name += " (" + v.AppName + ")"
+	}
+	cmdutil.Paragraph(w, string(v.ID)+"  ", safetext.Line(name)+"  "+v.ShownState())
+	printOutcome(w, v)
+	printOrigin(w, v)
+	if d := v.ClusterDriver; d != nil {
+		if err := processTable(w, v, "ATTEMPT", d.Attempts); err != nil {
+			return err
+		}
+	}
+	if err := processTable(w, v, "EXECUTOR", v.Executors); err != nil {
+		return err
+	}
+	if n := evicted(v); n > 0 && !v.Evicted {
+		_, _ = fmt.Fprintf(w, "%d more executors are no longer listed\n", n)
+	}
+	_, _ = fmt.Fprintln(w)
+	printUsed(w, v.Used, v.Allocated)
+	printAccounting(w, v)
+	if v.ClusterDriver != nil {
+		printDriver(w, *v.ClusterDriver)
+	} else if hasSubmittedCommand(v) {
+		fieldf(w, "command", "see hearth job show %s --submission", v.ID)
+	}
+	printExecutors(w, v)
+	printOptions(w, v)
+	return nil
+}
+
+// hasSubmittedCommand reports whether the submission of a batch job or a service is on record. printJob does not read
+// it, because that needs a leader, and is audited for everyone but the owner.
+func hasSubmittedCommand(v api.JobView) bool {
+	if v.Terminal {
+		return v.Rerunnable
+	}
+	return v.Kind == model.KindBatch || v.Kind == model.KindService
+}
+
+// printOutcome explains the state of a job, and names the command that helps next.
+func printOutcome(w io.Writer, v api.JobView) {
+	if wait := v.Wait; wait != nil {
+		fieldf(w, "waiting", "for %s: %s", cmdutil.SpanMs(wait.AgeMs), wait.Text)
+		if wait.Never {
+			field(w, "stuck", "waiting will not help; the job, the cluster or a setting has to change")
+		} else if wait.Position > 0 {
+			fieldf(w, "position", "%d among the waiting jobs", wait.Position)
+		}
+	}
+	inWaitText := v.Wait != nil && strings.Contains(v.Wait.Text, v.Reason)
+	onlyExitCode := v.Terminal && v.Reason == "exit code "+model.FormatExitCode(v.ExitCode)
+	if !inWaitText && !onlyExitCode {
+		field(w, "reason", v.Reason)
+	}
+	if v.Crashing {
+		fieldf(w, "crashing", "it keeps crashing; see hearth why %s", v.ID)
+	}
+	if v.Terminal {
+		field(w, "exit code", model.FormatExitCode(v.ExitCode))
+	}
+	if v.Completions > 1 {
+		fieldf(w, "completed", "%d of %d", v.Completed, v.Completions)
+	}
+	if b := v.Batch; b != nil && b.Failed > 0 && v.Completions > 1 {
+		fieldf(w, "failed", "%d of %d: index %s",
+			b.Failed, v.Completions, model.FormatIndexes(b.FailedIndexes, b.Failed))
+	}
+	if v.Rerunnable && v.State == model.JobFailed {
+		fieldf(w, "run again", "hearth rerun %s", v.ID)
+	}
+	if !v.Terminal {
+		field(w, "spark ui", v.UIURL)
+	}
+	field(w, "history ui", v.HistoryURL)
+}
+
+// printOrigin prints who or what has submitted a job, and when.
+func printOrigin(w io.Writer, v api.JobView) {
+	field(w, "user", v.User)
+	if v.Queue != model.QueueDefault {
+		field(w, "queue", v.Queue)
+	}
+	if v.ClusterDriver == nil {
+		field(w, "driver", string(v.Driver))
+	}
+	if v.Scheduled {
+		fieldf(w, "schedule", "see hearth schedule show %s", scheduleArguments(v))
+	}
+	field(w, "due", v.ScheduledTime)
+	if v.Replacing {
+		fieldf(w, "replaces", "%s; it starts once the old processes have exited", joinIDs(v.Replaces))
+	} else {
+		field(w, "replaces", joinIDs(v.Replaces))
+	}
+	field(w, "submitted", formatTime(v.SubmittedAt))
+	field(w, "started", formatTime(v.StartedAt))
+	field(w, "ended", formatTime(v.EndedAt))
+	if v.ElapsedMs > 0 {
+		field(w, "elapsed", cmdutil.SpanMs(v.ElapsedMs))
+	}
+}
+
+// printDriver describes the process of a cluster-mode driver, and lists its applications.
+func printDriver(w io.Writer, d api.DriverView) {
+	fieldf(w, "driver", "%s, %s", d.State, model.Plural(len(d.Attempts)+d.EvictedAttempts, "attempt"))
+	if !d.Evicted {
+		field(w, "command", strings.Join(d.Command, " "))
+		fieldf(w, "driver size", "%s, %s", model.Plural(d.Cores, "core"), cmdutil.Size(d.MemoryMiB))
+		field(w, "", d.Overhead.Explain(d.MemoryMiB))
+	}
+	if d.Supervise {
+		failures := model.Plural(d.Failures, "failure")
+		if d.Failures == model.MaxFailuresKept {
+			failures = "at least " + failures
+		}
+		field(w, "supervised", "yes, with "+failures)
+	} else if d.Retries != nil {
+		fieldf(w, "failures", "%d", d.Failures)
+	}
+	older := max(0, len(d.Apps)-model.MaxDriverAttempts)
+	if older > 0 {
+		fieldf(w, "application", "(%d older ones are listed by -o json)", older)
+	}
+	for _, id := range d.Apps[older:] {
+		field(w, "application", string(id))
+	}
+}
+
+// printExecutors prints the number and the size of a job's executors.
+func printExecutors(w io.Writer, v api.JobView) {
+	hasExecutors := v.ClusterDriver == nil || len(v.ClusterDriver.Apps) > 0
+	if hasExecutors && !v.Evicted {
+		size := cmdutil.Size(v.MemoryMiB) + " each"
+		if v.ExecutorCores > 0 {
+			size = model.Plural(v.ExecutorCores, "core") + " and " + size
+		}
+		if v.ElasticExecutors {
+			size = "up to " + size
+		}
+		switch {
+		case v.Terminal:
+			field(w, "executors", size)
+		case v.Target == model.TargetUnlimited:
+			fieldf(w, "executors", "%d running, as many wanted as fit; %s", v.Running, size)
+		default:
+			fieldf(w, "executors", "%d running, %d wanted; %s", v.Running, v.Target, size)
+		}
+		field(w, "memory", v.Overhead.Explain(v.MemoryMiB))
+		field(w, "max cores", unlessZero(v.CoresMax))
+	}
+	field(w, "size", v.Sizing)
+	field(w, "exits", api.DescribeExits(v.EndedExecutors))
+	field(w, "driver addr", v.DriverAddr)
+}
+
+// printOptions prints the options of a job that are set.
+func printOptions(w io.Writer, v api.JobView) {
+	if v.Evicted {
+		field(w, "evicted", "the history keeps only this summary and the last process")
+		return
+	}
+	if v.MinExecutors > 1 {
+		fieldf(w, "gang", "minimum %d executors", v.MinExecutors)
+	}
+	field(w, "requires", strings.Join(assignments(v.Require), ", "))
+	field(w, "prefers", strings.Join(assignments(v.Prefer), ", "))
+	for _, o := range processOptions(v.ProcessView) {
+		field(w, strings.ReplaceAll(o.flag, "-", " "), o.value)
+	}
+}

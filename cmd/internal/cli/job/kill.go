@@ -1,0 +1,379 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/driverstate"
+)
+
+// NewKill returns the `hearth kill` command.
+func NewKill(s cmdutil.Streams) *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{
+		Use:   "kill {JOB... | --user NAME}",
+		Short: "Stop running or waiting jobs",
+		Long: `Kill jobs, or single executors (JOB/N). Processes get SIGTERM, then SIGKILL after
+their kill grace (default: 10 seconds). A killed executor is replaced if its
+job still needs it.
+
+It prints "stopping" for what may still have processes. With --wait, it returns 0
+once they have all exited, also those of the jobs that JOB replaces, and also if JOB
+had already terminated. That has no time limit without --timeout (exit code 124).
+
+JOB is an ID, a unique prefix of one, or the name of one of your jobs. If several
+active jobs have that name, kill refuses to choose and lists their IDs.
+
+In cluster mode, either ID kills the driver and its applications, and a supervised
+driver is not restarted. An executor then needs the ID of its application, because
+DRIVER/N and NAME/N are attempts, which cannot be killed on their own. A batch job
+or service that a driver has submitted is a job of its own.
+
+Nothing is killed unless all jobs are found. A prefix must contain at least one
+digit. If one has already terminated, the others are still killed.
+
+With --user, list all jobs of that user, including their Spark Connect server, and
+kill them after a confirmation.`,
+		Example: "  hearth kill etl.py\n" +
+			"  hearth kill --wait clicks\n" +
+			"  hearth kill app-20261130061500-0003/2\n" +
+			"  hearth kill --user ann",
+	}
+	user := cmdutil.BindUser(cmd, "kill all jobs of this user")
+	wait := cmd.Flags().Bool("wait", false, "wait until all processes have exited")
+	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case *user != "" && len(args) > 0:
+			return errors.New("takes either IDs or --user")
+		case *user != "":
+			return nil
+		}
+		return cobra.MinimumNArgs(1)(cmd, args)
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		k := &killer{c: c, cmd: cmd, reason: reason, wait: *wait}
+		var text string
+		var err error
+		if *user != "" {
+			text, err = k.killWorkOf(ctx, s, user.String(), *yes)
+		} else {
+			text, err = k.killAll(ctx, args)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		return cmdutil.Done("%s", text)
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+// killer is one run of `hearth kill`. Its kill methods return the text to print.
+type killer struct {
+	c      *cmdutil.Session
+	cmd    *cobra.Command
+	reason string
+	wait   bool
+}
+
+// hintWait follows the list of what is stopping.
+const hintWait = "; hearth kill --wait waits for the exit"
+
+// killAll resolves all IDs before it kills anything, so that a typo has no effect.
+func (k *killer) killAll(ctx context.Context, ids []string) (string, error) {
+	targets := make([]killTarget, 0, len(ids))
+	for _, id := range ids {
+		v, err := findTarget(ctx, k.c, id)
+		if err != nil {
+			return "", err
+		}
+		targets = append(targets, v)
+	}
+	text, err := k.killTargets(ctx, targets)
+	if err != nil || !k.wait {
+		return text, err
+	}
+	return text, k.await(func(ctx context.Context) error { //nolint:contextcheck // see await
+		for _, v := range targets {
+			if err := v.awaitExit(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+//nolint:contextcheck // the prompt must not count against --timeout
+func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string, yes bool) (string, error) {
+	targets, err := confirmUserTargets(ctx, s, k.c, user, yes)
+	if err != nil {
+		return "", err
+	}
+	text := user + " has no active jobs"
+	if len(targets) > 0 {
+		afterPrompt, cancel := context.WithTimeout(k.cmd.Context(), cmdutil.TimeoutOf(k.cmd))
+		defer cancel()
+		text, err = k.killTargets(afterPrompt, targets)
+	}
+	if err != nil || !k.wait {
+		return text, err
+	}
+	return text, k.awaitStopping(user)
+}
+
+// killTargets continues after a target that cannot be killed, usually because it has just terminated. With --wait
+// that is no error, and the text is the one to print after the wait.
+func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string, error) {
+	var killed, stopping, notes []string
+	var errs []error
+	for _, v := range targets {
+		err := v.kill(ctx, k.reason)
+		if errors.Is(err, model.ErrEnded) {
+			v.was, err = cmp.Or(v.was, "terminated"), nil
+			if !k.wait {
+				err = fmt.Errorf("cannot kill %s: it is already %s", v.id, v.was)
+			}
+		}
+		if err != nil {
+			errs = append(errs, err)
+			if ctx.Err() != nil {
+				break
+			}
+			continue
+		}
+		if v.note != "" {
+			notes = append(notes, v.note)
+		}
+		name := v.id
+		if v.was != "" {
+			name += " (already " + v.was + ")"
+		}
+		if k.wait || v.hasStopped(ctx, k.c) {
+			killed = append(killed, name)
+		} else {
+			stopping = append(stopping, name)
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		if names := slices.Concat(killed, stopping); len(names) > 0 {
+			err = fmt.Errorf("%w; told to stop: %s", err, strings.Join(names, ", "))
+		}
+		return "", err
+	}
+	var parts []string
+	if len(killed) > 0 {
+		parts = append(parts, "killed "+strings.Join(killed, ", "))
+	}
+	if len(stopping) > 0 {
+		parts = append(parts, "stopping "+strings.Join(stopping, ", ")+hintWait)
+	}
+	return strings.Join(append(parts, notes...), "; "), nil
+}
+
+// hasStopped reports whether a target that was just killed is known to have no process.
+func (v killTarget) hasStopped(ctx context.Context, c *cmdutil.Session) bool {
+	if v.hadProcesses {
+		return false
+	}
+	job, err := c.Job(ctx, api.JobRequest{ID: v.id, Strong: true}) // one may have been placed since
+	return err == nil && job.Terminal && job.Stopping == 0
+}
+
+// await calls wait with a context of its own, which has no deadline unless --timeout was passed.
+func (k *killer) await(wait func(context.Context) error) error {
+	flags := cmdutil.ClusterFlags{Timeout: cmdutil.TimeoutOf(k.cmd)}
+	ctx, cancel := flags.WaitContext(k.cmd)
+	defer cancel()
+	err := wait(ctx)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = fmt.Errorf("processes may still run %s after the kill: %w", model.FormatDuration(flags.Timeout), err)
+		return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: err}
+	}
+	return err
+}
+
+// awaitStopping waits for a user's jobs whose processes are stopping, also if they were killed earlier.
+func (k *killer) awaitStopping(user string) error {
+	return k.await(func(ctx context.Context) error {
+		var list api.JobsResponse
+		err := k.c.ReadCurrent(ctx, func() (err error) {
+			list, err = k.c.Jobs(ctx, api.JobsRequest{All: true, User: user, Stopping: true, Brief: true})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		var ids []model.JobID
+		for _, job := range list.Jobs {
+			killing := job.ClusterDriver != nil && job.ClusterDriver.State == driverstate.Killing
+			lingers := job.Terminal && job.Stopping > 0
+			if killing || lingers {
+				ids = append(ids, job.ID)
+			}
+		}
+		return awaitStopped(ctx, k.c, ids)
+	})
+}
+
+// awaitStopped blocks until the jobs have no process.
+func awaitStopped(ctx context.Context, c *cmdutil.Session, ids []model.JobID) error {
+	for _, id := range ids {
+		// A job expires from the history only after its last exit.
+		if _, err := c.WaitStopped(ctx, id); err != nil && !errors.Is(err, model.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirmUserTargets lists a user's jobs, and asks whether to kill them.
+func confirmUserTargets(
+	ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, user string, yes bool,
+) (targets []killTarget, err error) {
+	var list []cmdutil.Work
+	err = c.ReadCurrent(ctx, func() (err error) {
+		list, err = c.WorkOf(ctx, user)
+		return err
+	})
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	t := cmdutil.NewTable(s.Err, "ID", "NAME").Abbreviate("NAME")
+	for _, w := range list {
+		t.Row(w.ID, w.Name)
+		kill := func(ctx context.Context, why string) error { return c.KillWork(ctx, w, why) }
+		targets = append(targets, killTarget{id: w.ID, kill: kill})
+	}
+	_ = t.Flush()
+	return targets, cmdutil.Confirm(s, yes, "kill --user", "Kill these jobs?")
+}
+
+// killTarget is a resolved job or executor.
+type killTarget struct {
+	id           string
+	was          string // terminal state, if it has already terminated
+	note         string // what the kill leaves in place
+	hadProcesses bool   // when it was resolved
+	kill         func(ctx context.Context, why string) error
+	awaitExit    func(ctx context.Context) error // nil for the targets of --user
+}
+
+// cutProcess splits JOB/N. Other slashes belong to the name of the job, unless they follow a full ID.
+func cutProcess(text string) (job, number string, found bool) {
+	job, number, found = strings.Cut(text, "/")
+	if _, err := model.JobID(job).Number(); err == nil {
+		return job, number, found
+	}
+	i := strings.LastIndex(text, "/")
+	if _, err := strconv.ParseUint(text[i+1:], 10, 32); i < 0 || err != nil {
+		return text, "", false
+	}
+	return text[:i], text[i+1:], true
+}
+
+// findJobOrParent looks up the job of an argument, req.ID, that seems to name a process of the job parent. If the whole
+// text is the name of a job, such as "etl/2", that one wins. parent may be the whole text.
+func findJobOrParent(
+	ctx context.Context, c jobReader, req api.JobRequest, parent string,
+) (job api.JobView, wholeText bool, err error) {
+	wholeText = parent == req.ID
+	if _, notID := model.JobID(parent).Number(); notID != nil && !wholeText {
+		job, err = c.Job(ctx, req)
+		if !errors.Is(err, model.ErrNotFound) {
+			return job, true, err
+		}
+	}
+	req.ID = parent
+	job, err = c.Job(ctx, req)
+	return job, wholeText, err
+}
+
+// jobReader is the part of client.Client that looks up a job.
+type jobReader interface {
+	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
+}
+
+// findTarget resolves JOB or JOB/N.
+func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarget, error) {
+	id, number, single := cutProcess(text)
+	job, wholeText, err := findJobOrParent(ctx, c, api.JobRequest{ID: text, Unique: true}, id)
+	if err != nil {
+		return killTarget{}, err
+	}
+	if single && !wholeText {
+		return findExecutor(c, job, id, number)
+	}
+	target := killTarget{id: string(job.ID), hadProcesses: job.Allocated.Cores > 0}
+	target.awaitExit = func(ctx context.Context) error {
+		return awaitStopped(ctx, c, append([]model.JobID{job.ID}, job.Replaces...))
+	}
+	if job.Terminal {
+		target.was = string(job.State)
+	}
+	if job.Scheduled {
+		target.note = fmt.Sprintf("schedule %s stays: to stop it, use `hearth schedule pause %s`",
+			safetext.Line(job.Name), scheduleArguments(job))
+	}
+	target.kill = func(ctx context.Context, why string) error { return c.KillJob(ctx, job.ID, why) }
+	return target, nil
+}
+
+// findExecutor resolves id/number within the job that id stands for.
+func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (killTarget, error) {
+	ref, err := model.ParseExecutorRef(string(job.ID) + "/" + number)
+	if err != nil {
+		return killTarget{}, cmdutil.Usagef("%w", err)
+	}
+	if job.ClusterDriver != nil {
+		ref.Job, err = namedApp(job, id)
+		if err != nil {
+			return killTarget{}, err
+		}
+		if ref.Job == "" {
+			return killTarget{}, refuseAttempt(job, id, ref.Executor)
+		}
+	}
+	i := slices.IndexFunc(job.Executors, func(e api.ExecutorView) bool { return refOf(e) == ref })
+	if i < 0 {
+		return killTarget{}, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
+	}
+	found := job.Executors[i]
+	target := killTarget{id: ref.String(), hadProcesses: true}
+	if found.Terminal {
+		target.was = found.ShownState()
+	}
+	target.awaitExit = func(ctx context.Context) error { return c.WaitExited(ctx, ref) }
+	target.kill = func(ctx context.Context, why string) error {
+		if found.Terminal {
+			return model.ErrEnded
+		}
+		req := api.KillExecutorsRequest{App: ref.Job, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
+		return c.KillExecutors(ctx, req)
+	}
+	return target, nil
+}
+
+// refuseAttempt returns the error for id/n, where id stands for the driver of job.
+func refuseAttempt(job api.JobView, id string, n model.ExecutorID) error {
+	fix := fmt.Sprintf("to kill the job, use `hearth kill %s`", job.ID)
+	for _, e := range slices.Backward(job.Executors) {
+		if e.ID == n && !e.Terminal {
+			fix = fmt.Sprintf("to kill executor %d, use `hearth kill %s`; %s", n, refOf(e), fix)
+			break
+		}
+	}
+	return cmdutil.Usagef("%s/%d is an attempt of a driver, which cannot be killed on its own; %s", id, n, fix)
+}

@@ -1,0 +1,138 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+// buildFunc completes a submission with what only the cluster knows.
+type buildFunc func(context.Context, *cmdutil.Session) (model.JobSpec, error)
+
+// send starts the job that build returns and waits as the flags require, or else schedules it.
+func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc) error {
+	waitsForExit := f.wait || f.follow
+	if cmd.Flags().Changed("timeout") && f.maxRuntime == 0 && !waitsForExit {
+		warnf(cmd, "--timeout limits only how long this command waits; to limit the job, use --max-runtime")
+	}
+	if f.recurring.scheduled() {
+		return f.setSchedule(cmd, s, build)
+	}
+	return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+		job, err := build(ctx, c)
+		if err != nil {
+			return "", err
+		}
+		job.Named = f.recurring.named
+		resp, err := c.SubmitJob(ctx, job)
+		printSizing(cmd, resp.Sizing)
+		id := string(resp.Job)
+		if err == nil && job.Replace {
+			if replaced := printReplaced(ctx, c, s.Err, id); len(replaced) > 0 {
+				old := string(slices.Max(replaced))
+				printChanges(s.Err, jobSettings(ctx, c, old), jobSettings(ctx, c, id))
+			}
+		}
+		return id, err
+	})
+}
+
+// printReplaced says what the new job id replaces, and returns those jobs.
+func printReplaced(ctx context.Context, c *cmdutil.Session, w io.Writer, id string) []model.JobID {
+	job, err := c.Job(ctx, api.JobRequest{ID: id})
+	switch {
+	case err != nil: // the job is submitted, and the wait reports a lasting error
+	case len(job.Replaces) == 0:
+		_, _ = fmt.Fprintf(w, "hearth: you have no other active job named %s, so nothing is replaced\n",
+			safetext.Line(job.Name))
+	default:
+		_, _ = fmt.Fprintf(w, "hearth: stopping %s; %s starts once all of the old processes have exited\n",
+			joinIDs(job.Replaces), id)
+	}
+	return job.Replaces
+}
+
+func joinIDs(ids []model.JobID) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = string(id)
+	}
+	return strings.Join(texts, ", ")
+}
+
+// ScheduledView is the JSON output of a submit command with --schedule.
+type ScheduledView struct {
+	api.ScheduleView
+	Updated bool `json:"updated"` // the schedule existed before
+	// ActiveRuns is as in api.SetScheduleResponse.
+	ActiveRuns []model.JobID `json:"active_runs,omitempty"`
+}
+
+// setSchedule uploads the local files and creates or updates the schedule. Stdout gets its name in place of an ID.
+func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build buildFunc) error {
+	c, err := f.cluster.Connect(cmd, s)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	ctx, done := f.cluster.WaitContext(cmd)
+	defer done()
+	if err := f.upload(ctx, c.Client, s.Err); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
+	defer cancel()
+	job, err := build(ctx, c)
+	if err != nil {
+		return err
+	}
+	req := api.SetScheduleRequest{Submission: job, Cron: f.recurring.cron, TimeZone: f.recurring.timeZone}
+	before := scheduleSettings(ctx, c, job.Name)
+	resp, err := c.SetSchedule(ctx, req)
+	if err != nil {
+		return err
+	}
+	v := ScheduledView{ScheduleView: resp.Schedule, Updated: resp.Updated, ActiveRuns: resp.ActiveRuns}
+	settings, _ := c.Settings(ctx) // the schedule is set, so a failure only makes one warning less exact
+	warnings := attention.ScheduleWarnings(v.ScheduleView, job, settings.KillGraceMs, time.Now())
+	for _, warning := range append(perishable(job, f.env), warnings...) {
+		warnf(cmd, "%s", safetext.Line(warning))
+	}
+	printScheduled(safetext.NewWriter(s.Err), v)
+	if v.Updated {
+		printChanges(s.Err, before, scheduleSettings(ctx, c, v.Name))
+	}
+	if warning := resp.ActiveRunWarning(); warning != "" {
+		warnf(cmd, "%s", warning)
+	}
+	return f.out.Print(s.Out, v, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, v.Name)
+		return err
+	})
+}
+
+func printScheduled(w io.Writer, v ScheduledView) {
+	verb, name := "created", safetext.ShellWord(v.Name, "NAME")
+	if v.Updated {
+		verb = "updated"
+	}
+	_, _ = fmt.Fprintf(w, "hearth: %s schedule %s: %s\n", verb, v.Name, formatCron(v.ScheduleView))
+	for _, due := range v.Next {
+		_, _ = fmt.Fprintf(w, "hearth:   due %s\n", formatDue(due))
+	}
+	if v.Paused {
+		_, _ = fmt.Fprintf(w, "hearth: it is paused, and starts nothing until `hearth schedule resume %s`\n", name)
+	}
+	_, _ = fmt.Fprintf(w, "hearth: to run it now, use `hearth schedule run %s`\n", name)
+}

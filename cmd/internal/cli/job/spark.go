@@ -1,0 +1,335 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// sparkFlags are the flags of `hearth spark submit`, apart from the sparkOptions.
+type sparkFlags struct {
+	workFlags
+	class           string
+	conf            []string
+	propertiesFile  string
+	extraProperties []string
+	loadDefaults    bool
+	verbose         bool
+	kill, status    string
+}
+
+// NewSpark returns the `hearth spark` command.
+func NewSpark(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "spark",
+		Short: "Submit a Spark job, or manage your Spark Connect server",
+		Args:  cobra.NoArgs,
+	}
+	cmd.AddCommand(newSparkConnect(s), newSparkProperties(s), newSparkSubmit(s))
+	return cmd
+}
+
+func newSparkSubmit(s cmdutil.Streams) *cobra.Command {
+	var f sparkFlags
+	cmd := &cobra.Command{
+		Use:   "submit [flags] APPLICATION [ARG...]",
+		Short: "Run a PySpark script or a Spark jar as a job",
+		Long: `Run a Spark application with its driver on a worker, and print the job's ID.
+Unlike spark-submit, this supports Python in cluster mode and needs no local
+Java or Spark. Follow the job with "hearth logs", "hearth why" and "hearth job show".
+
+The command line is that of spark-submit. Options override --conf, which
+overrides the properties files. Without --properties-file, spark-defaults.conf
+is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
+the job receives only the variables that --env names. The cluster's defaults
+("hearth settings get") apply to the properties that you do not set. Lists such as
+--packages and --secret add to those defaults, and "" clears a list. The rarer
+options of spark-submit, such as --master, --repositories, --status and --kill, are
+accepted too, with a warning for those that have no effect, such as --num-executors.
+
+APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
+--files and --archives may be local paths, which are sent to the masters
+(up to 8 GiB each), or URLs, which Spark reads on the worker. Use file:/PATH for
+a file that is already on the workers.
+
+By default, submit returns as soon as the driver has been assigned to a worker.
+With --wait, it waits until the job ends, and exits with the job's exit code.
+
+` + recurringHelp,
+		Example: "  hearth spark submit --follow --requirements . jobs/etl.py 2026-11-30\n" +
+			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar\n" +
+			"  hearth spark submit --name clicks --supervise --replace --notify oncall stream.py\n" +
+			"  hearth spark submit --name nightly --schedule '0 2 * * *' --time-zone Europe/Berlin etl.py",
+		Version: cmdutil.BuildVersion().String(),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if f.kill == "" && f.status == "" {
+				return cobra.MinimumNArgs(1)(cmd, args)
+			}
+			killAndStatus := f.kill != "" && f.status != ""
+			if killAndStatus || len(args) > 0 {
+				return errors.New("--kill, --status and APPLICATION are mutually exclusive")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return f.manage(cmd, s)
+			}
+			defer f.python.close()
+			req, err := f.request(cmd, s, args)
+			if err != nil {
+				return err
+			}
+			if warning := req.Warning(); warning != "" {
+				warnf(cmd, "%s", warning)
+			}
+			req.Version = launch.VersionIn(launch.ParseEnv(s.Env)["SPARK_HOME"])
+			if f.recurring.scheduled() { // a schedule outlives the workers' patch releases
+				req.Version = release.Series(req.Version)
+			}
+			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
+				return sparkSpec(ctx, cmd, c, req)
+			}
+			return f.send(cmd, s, build)
+		},
+	}
+	f.bind(cmd)
+	groupSparkFlags(cmd, s)
+	return cmd
+}
+
+func (f *sparkFlags) bind(cmd *cobra.Command) {
+	f.workFlags.bind(cmd, "no limit with --supervise, otherwise 0")
+	fs := cmd.Flags()
+	fs.SetInterspersed(false)
+	fs.StringVar(&f.class, "class", "", "main class of a JVM application (default: from the jar's manifest)")
+	fs.VarP(confValue{list: &f.conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
+	fs.StringVar(&f.propertiesFile, "properties-file", "",
+		"file of Spark properties to read instead of spark-defaults.conf")
+	fs.StringArrayVar(&f.extraProperties, "extra-properties-file", nil,
+		"file of Spark properties that overrides earlier files (repeatable)")
+	fs.BoolVar(&f.loadDefaults, "load-spark-defaults", false, "read spark-defaults.conf even with --properties-file")
+	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the Spark properties")
+	fs.StringVar(&f.kill, "kill", "", "kill the job with this `ID` instead of submitting")
+	fs.StringVar(&f.status, "status", "", "show the job with this `ID` instead of submitting")
+	fs.StringArrayVarP(&f.env, "env", "e", nil,
+		"environment variable of the driver and executors, as NAME=VALUE, or NAME to copy yours (repeatable)")
+	fs.StringArrayVar(&f.secrets, "secret", nil, sparkSecretUsage)
+	for _, o := range sparkOptions() {
+		if o.kind == confOption {
+			fs.Var(confValue{&f.conf, o.property + "="}, o.flag, o.usage)
+		} else {
+			fs.String(o.flag, "", o.usage)
+		}
+	}
+	for name, alternative := range ignoredSparkOptions() {
+		fs.String(name, "", "has no effect, as on Standalone; "+alternative)
+	}
+}
+
+// groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
+func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
+	cmdutil.GroupFlags(cmd, "Application flags",
+		"class", "name", "conf", "properties-file", "spark-version", "env", "secret")
+	cmdutil.GroupFlags(cmd, "Resource flags",
+		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
+	cmdutil.GroupFlags(cmd, "Waiting and output flags",
+		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
+	cmdutil.GroupFlags(cmd, "Dependency flags",
+		"py-files", "requirements", "python", "jars", "files", "archives", "packages")
+	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
+		"retries", "supervise", "retry-delay", "max-runtime", "kill-grace", "disconnect")
+	groupRecurringFlags(cmd, s)
+	rare := []string{
+		"master", "deploy-mode", "remote", "status", "kill", "extra-properties-file", "load-spark-defaults",
+		"exclude-packages", "repositories",
+		"driver-java-options", "driver-class-path", "driver-default-class-path", "driver-library-path",
+	}
+	for _, name := range slices.AppendSeq(rare, maps.Keys(ignoredSparkOptions())) {
+		cmd.Flags().Lookup(name).Hidden = true
+	}
+}
+
+// configure applies the properties that are meant for spark-submit itself, and returns the others.
+func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *problems) map[string]string {
+	f.check(ps)
+	props := f.properties(cmd, s.Env, ps)
+	ps.add(addSecrets(props, f.secrets))
+	f.recurring.replace, _ = strconv.ParseBool(props[submit.ReplaceProperty]) // Request.Spec reports an error
+	f.checkRecurring(props["spark.app.name"], ps)
+	// A name from a properties file may be the default of many jobs.
+	setsName := func(conf string) bool { return strings.HasPrefix(conf, "spark.app.name=") }
+	f.recurring.named = f.name != "" || slices.ContainsFunc(f.conf, setsName)
+	for _, name := range slices.Sorted(maps.Keys(ignoredSparkOptions())) {
+		if cmd.Flags().Changed(name) {
+			warnf(cmd, "--%s %s", name, cmd.Flags().Lookup(name).Usage)
+		}
+	}
+	if f.verbose {
+		for _, key := range slices.Sorted(maps.Keys(props)) {
+			cmd.PrintErrln(model.Redact([]string{key + "=" + props[key]})[0])
+		}
+	}
+	waitByDefault := strings.EqualFold(props["spark.standalone.submit.waitAppCompletion"], "true")
+	if waitByDefault && !f.detach && !cmd.Flags().Changed("wait") {
+		f.wait = true
+	}
+	master := props[masterProperty]
+	_, err := parseSparkURL(master)
+	ps.add(err)
+	f.cluster.Verify = func(ctx context.Context, c *cmdutil.Session) error { return checkSparkURL(ctx, c, master) }
+	for _, key := range []string{masterProperty, deployModeProperty, remoteProperty} {
+		delete(props, key)
+	}
+	return props
+}
+
+// manage implements --kill and --status.
+func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
+	var ps problems
+	f.configure(cmd, s, &ps)
+	if err := ps.usageError(func() error { return nil }); err != nil {
+		return err
+	}
+	id := model.WithoutSubmissionKeys(f.kill + f.status) // the ID may come from spark-submit
+	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
+		if f.kill != "" {
+			text, err := (&killer{c: c, cmd: cmd}).killAll(ctx, []string{id})
+			if err != nil {
+				return nil, nil, err
+			}
+			return cmdutil.Done("%s", text)
+		}
+		return showJob(ctx, c, id)
+	}
+	return f.cluster.Call(cmd, s, f.out, call)
+}
+
+// request builds the submission. The error lists all invalid flags.
+func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []string) (submit.Request, error) {
+	if err := f.python.load(cmd, s, args[0]); err != nil {
+		return submit.Request{}, err
+	}
+	var ps problems
+	req := submit.Request{
+		MainClass: f.class, Args: args[1:], User: client.UserName(),
+		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
+	}
+	req.Resource = args[0]
+	if req.Resource != submit.NoResource {
+		req.Resource = f.ship(&req, "application", locate(cmd, args[0]), &ps)
+	}
+	for _, o := range sparkOptions() {
+		if o.kind == filesOption && req.Properties[o.property] != "" {
+			entries := expandList(req.Properties[o.property])
+			for i, entry := range entries {
+				entries[i] = f.ship(&req, "--"+o.flag, locate(cmd, entry), &ps)
+			}
+			req.Properties[o.property] = strings.Join(entries, ",")
+		}
+	}
+	env, err := passEnv(f.env, s.Env)
+	ps.add(err)
+	for _, entry := range env {
+		name, value, _ := strings.Cut(entry, "=")
+		req.Env[name] = value
+	}
+	for _, warning := range unusedLocalConfig(s.Env, req) {
+		warnf(cmd, "%s", warning)
+	}
+	return req, ps.usageError(func() error {
+		_, err := req.Spec([]string{"localhost:7077"}) // validate before connecting
+		return err
+	})
+}
+
+// expandList splits a list of files and expands the globs that match local files. Like Spark, it
+// trims the entries and skips empty ones.
+func expandList(list string) []string {
+	var out []string
+	for entry := range strings.SplitSeq(list, ",") {
+		entry = strings.TrimSpace(entry)
+		pattern, _, _ := strings.Cut(entry, "#")
+		matches, _ := filepath.Glob(pattern) // a malformed pattern is a plain name
+		for _, match := range matches {
+			out = append(out, match+entry[len(pattern):])
+		}
+		if len(matches) == 0 && entry != "" {
+			out = append(out, entry)
+		}
+	}
+	return out
+}
+
+// locate turns an absolute path that does not exist on this host into a URL for the workers, where
+// Standalone would look for it.
+func locate(cmd *cobra.Command, location string) string {
+	path, _, _ := strings.Cut(location, "#")
+	if _, err := os.Stat(path); !filepath.IsAbs(path) || !errors.Is(err, os.ErrNotExist) {
+		return location
+	}
+	cmd.PrintErrf("hearth: %s does not exist on this host, so it must exist on the workers\n", path)
+	return "file:" + (&url.URL{Path: filepath.Clean(path)}).EscapedPath() + location[len(path):]
+}
+
+var urlScheme = regexp.MustCompile(`^[A-Za-z][\w+.-]*:/`)
+
+// ship adds a local file to req and returns its location on the worker. It returns a URL unchanged.
+// Spark reads a #suffix as the name to give the file.
+func (f *sparkFlags) ship(req *submit.Request, what, location string, ps *problems) string {
+	if urlScheme.MatchString(location) {
+		return location
+	}
+	path, _, _ := strings.Cut(location, "#")
+	name := filepath.Base(path)
+	if err := f.local.add(path, name); err != nil {
+		ps.add(fmt.Errorf("%s %q: %w; for a remote file, use a URL such as file:/PATH", what, path, err))
+	}
+	req.Files, req.Artifacts = f.local.inline, f.local.artifacts
+	return "./" + name + location[len(path):]
+}
+
+// sparkSpec completes req with the cluster's defaults, Spark installations and masters.
+func sparkSpec(
+	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, req submit.Request,
+) (model.JobSpec, error) {
+	cluster, err := c.Status(ctx)
+	if err != nil {
+		return model.JobSpec{}, err
+	}
+	settings, err := c.Settings(ctx)
+	if err != nil {
+		return model.JobSpec{}, err
+	}
+	workers := cmdutil.WorkersInService(cluster)
+	req, warning := req.WithEnvForExecutors().WithDefaults(settings.SparkDefaults).SelectSpark(workers)
+	if warning != "" {
+		warnf(cmd, "%s", warning)
+	}
+	return req.WithShuffleService(workers).Spec(sparkMasters(cluster))
+}
+
+// printSizing says what was chosen for Spark executors, if anything.
+func printSizing(cmd *cobra.Command, summary string) {
+	if summary != "" {
+		cmd.PrintErrf("hearth: %s\n", summary)
+	}
+}

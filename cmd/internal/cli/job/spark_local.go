@@ -1,0 +1,114 @@
+package job
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// This file finds the configuration on the submitter's machine that spark-submit would use in client mode, and that
+// a driver on a worker does not get. Without it, a job can succeed with another file system, catalog or user.
+
+// assignment matches a line of a shell script that sets a variable.
+var assignment = regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)=(\S*)`)
+
+// warnSparkEnv names the variables in spark-env.sh that spark-submit would have turned into properties.
+func warnSparkEnv(cmd *cobra.Command, env []string, props map[string]string) {
+	path := sparkConfFile(env, "spark-env.sh")
+	script, _ := os.ReadFile(path) // it is optional
+	for _, m := range assignment.FindAllSubmatch(script, -1) {
+		if key := sparkVariables()[string(m[1])]; key != "" && props[key] == "" {
+			warnf(cmd, "%s in %s has no effect, because the script is not run; set %s", m[1], path, key)
+		}
+	}
+}
+
+// unusedLocalConfig returns a warning for each variable and file that req neither passes on nor replaces.
+func unusedLocalConfig(env []string, req submit.Request) (warnings []string) {
+	script := sparkConfFile(env, "spark-env.sh")
+	text, _ := os.ReadFile(script) // it is optional
+	inScript := map[string]string{}
+	for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
+		inScript[m[1]] = strings.Trim(m[2], `"'`)
+		if strings.ContainsAny(m[2], "$`") { // only running the script would tell
+			inScript[m[1]] = "VALUE"
+		}
+	}
+	previous := ""
+	for _, name := range []string{
+		"HADOOP_CONF_DIR", "YARN_CONF_DIR", "HADOOP_USER_NAME", "HADOOP_PROXY_USER", "PYSPARK_PYTHON",
+	} {
+		value, origin := config.Getenv(env, name), "your shell"
+		if value == "" {
+			value, origin = inScript[name], script
+		}
+		_, passed := req.Env[name]
+		repeated := name == "YARN_CONF_DIR" && value == previous
+		previous = value
+		if value == "" || passed || repeated {
+			continue
+		}
+		if fix := fixForVariable(name, value, req); fix != "" {
+			warnings = append(warnings, fmt.Sprintf("%s in %s does not reach the driver, %s", name, origin, fix))
+		}
+	}
+
+	var files []string
+	for _, name := range []string{"core-site.xml", "hdfs-site.xml", "hive-site.xml", "log4j2.properties"} {
+		file := sparkConfFile(env, name)
+		if _, err := os.Stat(file); err == nil && !driverReads(req, name) {
+			files = append(files, file)
+		}
+	}
+	if len(files) > 0 && req.Env["SPARK_CONF_DIR"] == "" {
+		warnings = append(warnings, fmt.Sprintf("the driver reads its worker's Spark configuration directory, "+
+			"not yours; unless that has the same files, add --files %s --driver-class-path .",
+			strings.Join(files, ",")))
+	}
+	return warnings
+}
+
+// fixForVariable says what the driver does without a variable and how to change that, or returns "" if the
+// submission does not need the variable.
+func fixForVariable(name, value string, req submit.Request) string {
+	switch name {
+	case "HADOOP_CONF_DIR", "YARN_CONF_DIR":
+		if driverReads(req, "core-site.xml") {
+			return ""
+		}
+		return fmt.Sprintf("so a path without a scheme may mean a worker's local disk; "+
+			"add --env %s=%s if the workers have that directory, or else --files '%[2]s/*-site.xml' "+
+			"--driver-class-path .", name, value)
+	case "PYSPARK_PYTHON":
+		isPython := strings.HasSuffix(req.Resource, ".py")
+		chosen := req.Properties[sparkconf.Python] != "" || model.PythonOf(req.Properties) != nil
+		if !isPython || chosen || value == "python" || value == "python3" {
+			return ""
+		}
+		return fmt.Sprintf("which runs the workers' Python; use --requirements for your libraries, "+
+			"or -c %s=%s if the workers have that interpreter", sparkconf.Python, value)
+	}
+	return fmt.Sprintf("so Hadoop sees the job's account on the worker; add --env %s=%s", name, value)
+}
+
+// driverReads reports whether a configuration file comes with the submission, in a way that the driver notices.
+func driverReads(req submit.Request, name string) bool {
+	if strings.Contains(req.Properties["spark.driver.extraJavaOptions"], name) { // as in -Dlog4j2.configurationFile
+		return true
+	}
+	listHas := func(key, separator, base string) bool {
+		matches := func(entry string) bool { return entry != "" && filepath.Base(entry) == base }
+		return slices.ContainsFunc(strings.Split(req.Properties[key], separator), matches)
+	}
+	return listHas("spark.files", ",", name) && listHas("spark.driver.extraClassPath", ":", ".")
+}

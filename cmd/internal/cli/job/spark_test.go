@@ -1,0 +1,84 @@
+package job
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// sparkRequest parses a command line in which DIR holds app.py, lib.py and a large big.jar.
+func sparkRequest(t *testing.T, line string) (submit.Request, error) {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range map[string]string{"app.py": "app", "lib.py": "lib", "big.jar": strings.Repeat("x", model.MaxSpecBytes+1)} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var f sparkFlags
+	cmd := &cobra.Command{}
+	f.bind(cmd)
+	if err := cmd.ParseFlags(strings.Fields(strings.ReplaceAll(line, "DIR", dir))); err != nil {
+		return submit.Request{}, err
+	}
+	return f.request(cmd, cmdutil.Streams{Env: []string{"TZ=UTC"}}, cmd.Flags().Args())
+}
+
+func TestSparkSubmit_ShipsLocalFiles(t *testing.T) {
+	got, err := sparkRequest(t, "--name etl --supervise --env TZ -c spark.a=b=c --conf spark.cores.max=1 --total-executor-cores 4 "+
+		"--spark-version 3.5 --py-files DIR/lib.py,s3a://b/deps.zip --files DIR/lib.py#copy DIR/app.py --name x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := submit.Request{
+		Resource: "./app.py", Args: []string{"--name", "x"}, User: client.UserName(), Env: map[string]string{"TZ": "UTC"},
+		Files: []model.File{{Name: "app.py", Mode: 0o600, Data: []byte("app")}, {Name: "lib.py", Mode: 0o600, Data: []byte("lib")}},
+		Properties: map[string]string{
+			"spark.app.name": "etl", "spark.driver.supervise": "true", "spark.a": "b=c", "spark.cores.max": "4",
+			submit.VersionProperty: "3.5", "spark.submit.pyFiles": "./lib.py,s3a://b/deps.zip", "spark.files": "./lib.py#copy",
+		},
+	}
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(submit.Request{})); diff != "" {
+		t.Errorf("request (-want +got):\n%s", diff)
+	}
+}
+
+func TestSparkSubmit_UploadsLargeFiles(t *testing.T) {
+	req, err := sparkRequest(t, "--archives DIR/big.jar#env DIR/big.jar")
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := req.Spec([]string{"m1:7077"})
+	if err != nil || len(spec.Artifacts) != 1 || !spec.Artifacts[0].Uploaded() || req.Resource != "./"+spec.Artifacts[0].Name {
+		t.Errorf("got %q with artifacts %+v, %v; want one uploaded file of that name", req.Resource, spec.Artifacts, err)
+	}
+}
+
+func TestSparkSubmit_RejectsInvalid(t *testing.T) {
+	for line, want := range map[string]string{
+		"--master yarn DIR/app.py":            "must be spark://",
+		"--master spark://a:b DIR/app.py":     "must be between",
+		"-c spark.master=local DIR/app.py":    "must be spark://",
+		"--deploy-mode client DIR/app.py":     "use spark-submit for client mode",
+		"--remote sc://h DIR/app.py":          "Spark Connect",
+		"--properties-file DIR/no DIR/app.py": "--properties-file: open",
+		"--max-runtime 5 DIR/app.py":          "must be a duration",
+		"--conf a DIR/app.py":                 `--conf "a": want spark.KEY=VALUE`,
+		"--driver-memory lots DIR/app.py":     "must be a size",
+		"--py-files no.py DIR/app.py":         "no such file",
+		"DIR":                                 "use a URL",
+	} {
+		if _, err := sparkRequest(t, line); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", line, err, want)
+		}
+	}
+}

@@ -1,0 +1,346 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/trydir"
+	"github.com/hearthd/hearth/model"
+)
+
+// Values of --deploy-mode.
+const (
+	deployClient  = "client"
+	deployCluster = "cluster"
+)
+
+// submitFlags are the flags of `hearth submit`.
+type submitFlags struct {
+	workFlags
+	deployMode    string
+	service       bool
+	executors     int
+	minExecutors  int
+	completions   int
+	cores         int
+	maxCores      int
+	memory        string
+	enforceMemory bool
+	placing       *config.PlacementFlags
+	chdir         string
+	privateDir    bool
+	files         []string
+	artifacts     []string
+}
+
+const submitHelp = `Run a command on the cluster and print the job's ID. To run a Spark application,
+use "hearth spark submit" instead.
+
+The command is executed directly, without a shell, in the current directory.
+Workers that lack it are skipped. If you have logged in and it is on a disk that the
+cluster does not share, as on a laptop, they use an empty directory and print a warning.
+
+By default, submit returns once the job is placed, and periodically prints why it
+is waiting. With --wait it behaves like "hearth wait", and --follow also prints
+the output. The job stays active if --timeout expires, or if submit is interrupted
+without --kill-on-interrupt.
+
+With --completions N, the job is an array: the command runs once for each
+HEARTH_JOB_INDEX from 0 to N-1, and the job succeeds if all of them do. A failed
+index is retried, on another worker if possible, and does not stop the others. An
+index whose worker is lost runs again without using a retry.
+
+With --executors N --min-executors N, the job is a gang: its members start, fail
+and restart together, and a restart after a failure uses one retry. They find
+each other through HEARTH_GANG_RANK, _SIZE, _HOSTS, _ADDR and _PORT.
+
+With --service, executors that exit are replaced until the job is killed. With
+--retries N, a service fails once no executor runs and more than N have failed. An
+executor that runs for 10 seconds resets that count. Without --retries, only a
+service that has never started fails, after ten tries.
+
+With --deploy-mode cluster, the command is a driver: it runs once, in a private
+directory, and can start work of its own, for example with "hearth run". That work
+ends when the driver exits. Workers download each
+--artifact from an http, https or file URL, and do not unpack it. If the URL has no
+#sha256=DIGEST, submit downloads the artifact first to compute it.
+
+` + recurringHelp
+
+// NewSubmit returns the `hearth submit` command.
+func NewSubmit(s cmdutil.Streams) *cobra.Command {
+	var f submitFlags
+	cmd := &cobra.Command{
+		Use:   "submit [flags] -- COMMAND [ARG...]",
+		Short: "Run a script or any other command as a job or a service",
+		Long:  submitHelp,
+		Example: "  hearth submit --follow -- make test\n" +
+			"  hearth submit --completions 100 --wait -- sh -c './simulate $HEARTH_JOB_INDEX'\n" +
+			"  hearth submit --service --executors 3 -- /usr/bin/server --port 9000\n" +
+			"  hearth submit --deploy-mode cluster --retries 2 --file pipeline.sh -- sh pipeline.sh\n" +
+			"  hearth submit --name backup --schedule '30 1 * * *' --file backup.sh -- sh backup.sh",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			defer f.python.close()
+			if err := f.python.load(cmd, s, scriptOf(args, f.chdir, f.files)); err != nil {
+				return err
+			}
+			spec, err := f.spec(cmd.Context(), cmd.Flags(), s, args)
+			if err != nil {
+				return err
+			}
+			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
+				command := &spec.Command
+				inCurrentDir := f.chdir == "" && command.Dir != ""
+				if inCurrentDir && dirIsOptional(ctx, c) {
+					command.Env = append(command.Env, trydir.Entry(command.Dir))
+					command.Dir = ""
+				}
+				return spec, nil
+			}
+			return f.send(cmd, s, build)
+		},
+	}
+	f.bind(cmd)
+	groupSubmitFlags(cmd, s)
+	return cmd
+}
+
+func (f *submitFlags) bind(cmd *cobra.Command) {
+	f.workFlags.bind(cmd, fmt.Sprintf(
+		"%d for each index of an array, no limit with --service or --supervise, otherwise 0",
+		config.DefaultArrayRetries))
+	fs := cmd.Flags()
+	fs.SetInterspersed(false)
+	fs.StringVar(&f.deployMode, "deploy-mode", deployClient,
+		"client (run the command as executors) or cluster (run it as a driver on a worker)")
+	fs.BoolVar(&f.service, "service", false, "keep the executors running instead of running to completion")
+	fs.IntVar(&f.executors, "executors", 0,
+		"number of concurrent executors (default: --completions; for a service, as many as --max-cores allows, or 1)")
+	fs.IntVar(&f.minExecutors, "min-executors", 0, "minimum number of executors to start together (gang scheduling)")
+	fs.IntVar(&f.completions, "completions", 0, "number of indexes in the job array (default: --executors, or 1)")
+	fs.IntVar(&f.cores, "cores", 1, "cores per process")
+	fs.IntVar(&f.maxCores, "max-cores", 0, "maximum total cores (default: the cluster's default_cores)")
+	fs.StringVar(&f.memory, "memory", "", fmt.Sprintf("memory per process (default: %s, or %s for a driver)",
+		config.DefaultSubmitMemory, config.DefaultDriverMemory))
+	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, enforceMemoryHelp)
+	f.placing = config.BindPlacementFlags(fs, "process")
+	fs.StringArrayVarP(&f.env, "env", "e", nil,
+		"environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
+	fs.StringArrayVar(&f.secrets, "secret", nil, secretUsage)
+	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
+	fs.BoolVar(&f.privateDir, "private-dir", false,
+		"run each executor in a new directory on its worker (implied by --file)")
+	fs.StringArrayVar(&f.files, "file", nil,
+		"local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
+	fs.StringArrayVar(&f.artifacts, "artifact", nil,
+		"file for the driver's worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
+}
+
+// groupSubmitFlags arranges the help of `hearth submit`.
+func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
+	cmdutil.GroupFlags(cmd, "Job flags", "name", "executors", "completions", "service")
+	cmdutil.GroupFlags(cmd, "Resource flags", "cores", "memory", "resource", "max-cores", "enforce-memory")
+	cmdutil.GroupFlags(cmd, "Waiting and output flags",
+		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
+	cmdutil.GroupFlags(cmd, "File and environment flags",
+		"env", "secret", "file", "chdir", "private-dir", "requirements", "python")
+	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
+	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
+		"retries", "retry-delay", "max-runtime", "kill-grace", "disconnect")
+	groupRecurringFlags(cmd, s)
+	cmdutil.GroupFlags(cmd, "Cluster mode flags", "deploy-mode", "supervise", "artifact")
+}
+
+// spec builds the job's spec. The error lists all invalid flags.
+func (f *submitFlags) spec(
+	ctx context.Context, fs *pflag.FlagSet, s cmdutil.Streams, argv []string,
+) (model.JobSpec, error) {
+	if err := f.checkDeployMode(fs); err != nil {
+		return model.JobSpec{}, &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
+	}
+	var ps problems
+	f.check(&ps)
+	f.checkRecurring(f.name, &ps)
+	spec := model.JobSpec{
+		Name: cmp.Or(f.name, model.ProgramName(argv[0], "command")), User: client.UserName(),
+		ProcessSpec: f.process(s, argv, &ps),
+	}
+	f.setTimeLimits(fs, &spec.ProcessSpec, &ps)
+	f.setResources(fs, &spec, &ps)
+	if f.deployMode == deployCluster {
+		spec.Kind, spec.Supervise = model.KindDriver, f.supervise
+		artifacts, err := parseArtifacts(ctx, f.artifacts)
+		ps.add(err)
+		spec.Artifacts = append(artifacts, spec.Artifacts...)
+	} else {
+		f.setExecutors(fs, &spec, &ps)
+	}
+	ps.add(f.setRetries(fs, &spec))
+	if err := ps.usageError(spec.Validate); err != nil {
+		return model.JobSpec{}, err
+	}
+	return spec, nil
+}
+
+// checkDeployMode rejects the flags that belong to the other value of --deploy-mode.
+func (f *submitFlags) checkDeployMode(fs *pflag.FlagSet) error {
+	requireMode := func(mode string, names ...string) error {
+		names = slices.DeleteFunc(names, func(name string) bool { return !fs.Changed(name) })
+		if len(names) == 0 {
+			return nil
+		}
+		return fmt.Errorf("--%s: requires --deploy-mode %s", strings.Join(names, ", --"), mode)
+	}
+	switch f.deployMode {
+	case deployClient:
+		return requireMode(deployCluster, "supervise", "artifact")
+	case deployCluster:
+		return requireMode(deployClient,
+			"executors", "completions", "max-cores", "service", "private-dir", "min-executors", "prefer")
+	}
+	return fmt.Errorf("--deploy-mode %q: must be %s or %s", f.deployMode, deployClient, deployCluster)
+}
+
+// process describes the command, with its environment and files.
+func (f *submitFlags) process(s cmdutil.Streams, argv []string, ps *problems) model.ProcessSpec {
+	env, err := passEnv(f.env, s.Env)
+	ps.add(err)
+	hintSecrets(s, env, nil)
+	secrets, err := model.ParseSecrets(f.secrets...)
+	ps.add(wrapFlag("--secret", err))
+	ps.add(f.local.addFlags(f.files))
+	dir, err := f.workingDir()
+	ps.add(err)
+	command := model.Command{Argv: argv, Env: env, Dir: dir}
+	ps.add(checkUTF8(command))
+	return model.ProcessSpec{
+		Command:       command,
+		Secrets:       secrets,
+		Files:         f.local.inline,
+		Artifacts:     f.local.artifacts,
+		Disconnect:    model.DisconnectPolicy(f.disconnect),
+		EnforceMemory: f.enforceMemory,
+		Python:        f.python.spec(),
+		Replace:       f.recurring.replace,
+		Notify:        f.recurring.notify,
+	}
+}
+
+// workingDir returns the working directory of the processes, or "" for a private one.
+func (f *submitFlags) workingDir() (string, error) {
+	switch {
+	case f.privateDir && f.chdir != "":
+		return "", errors.New("--chdir and --private-dir are mutually exclusive")
+	case filepath.IsAbs(f.chdir): // cleaning it could change its meaning on a worker with symbolic links
+		return f.chdir, nil
+	case f.chdir != "":
+		dir, err := filepath.Abs(f.chdir)
+		return dir, wrapFlag("--chdir", err)
+	case f.privateDir || len(f.files) > 0 || f.deployMode == deployCluster:
+		return "", nil
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return "", fmt.Errorf("current directory: %w; pass --chdir DIR or --private-dir", err)
+	}
+	return dir, nil
+}
+
+func (f *submitFlags) setTimeLimits(fs *pflag.FlagSet, spec *model.ProcessSpec, ps *problems) {
+	spec.MaxRuntimeMs = f.maxRuntime.Milliseconds()
+	ps.add(checkRuntime(f.maxRuntime))
+	var err error
+	if fs.Changed("kill-grace") {
+		spec.KillGraceMs, err = config.KillGraceMs(f.killGrace)
+		ps.add(wrapFlag("--kill-grace", err))
+	}
+	if fs.Changed("retry-delay") {
+		spec.RetryDelayMs, err = config.RetryDelayMs(f.retryDelay)
+		ps.add(wrapFlag("--retry-delay", err))
+	}
+}
+
+// setResources sets the size of each process, and where it may run.
+func (f *submitFlags) setResources(fs *pflag.FlagSet, spec *model.JobSpec, ps *problems) {
+	if f.cores < 1 {
+		ps.add(fmt.Errorf("--cores %d: must be at least 1", f.cores))
+	}
+	memory := config.DefaultSubmitMemory
+	if fs.Changed("memory") {
+		memory = f.memory
+	} else if f.deployMode == deployCluster {
+		memory = config.DefaultDriverMemory
+	}
+	mib, err := parseMemory(memory)
+	ps.add(err)
+	spec.Profile = model.Profile{Cores: f.cores, MemoryMiB: mib}
+	place := model.Placing{MinExecutors: f.minExecutors}
+	ps.add(f.placing.Apply(&place, &spec.Profile.Resources))
+	place.Apply(spec)
+}
+
+// setExecutors makes spec a batch job or a service, and sets the number of its executors.
+func (f *submitFlags) setExecutors(fs *pflag.FlagSet, spec *model.JobSpec, ps *problems) {
+	if fs.Changed("max-cores") && f.maxCores < f.cores {
+		ps.add(fmt.Errorf("--max-cores %d: must be at least --cores (%d)", f.maxCores, f.cores))
+	}
+	if fs.Changed("executors") && f.executors < 1 {
+		ps.add(fmt.Errorf("--executors %d: must be at least 1", f.executors))
+	}
+	if fs.Changed("completions") && f.completions < 1 {
+		ps.add(fmt.Errorf("--completions %d: must be at least 1", f.completions))
+	}
+	validGang := f.minExecutors >= 1 && f.minExecutors <= model.MaxGang
+	if fs.Changed("min-executors") && !validGang {
+		ps.add(fmt.Errorf("--min-executors %d: must be between 1 and %d", f.minExecutors, model.MaxGang))
+	}
+	spec.CoresMax, spec.Executors = f.maxCores, cmp.Or(f.executors, f.completions, 1)
+	if f.service {
+		spec.Kind = model.KindService
+		if f.maxCores > 0 && !fs.Changed("executors") {
+			spec.Executors = model.TargetUnlimited
+		}
+	} else {
+		spec.Kind, spec.Completions = model.KindBatch, cmp.Or(f.completions, f.executors, 1)
+	}
+	if f.service && fs.Changed("completions") {
+		ps.add(errors.New("--completions does not apply to a service, which never finishes; remove it or --service"))
+	}
+	if f.service && f.recurring.scheduled() {
+		ps.add(errors.New("--schedule does not apply to a service, which never finishes; remove it or --service"))
+	}
+	if spec.Executors != model.TargetUnlimited && f.minExecutors > spec.Executors {
+		ps.add(fmt.Errorf("--min-executors %d: must not exceed --executors (%d)", f.minExecutors, spec.Executors))
+	}
+}
+
+// setRetries applies --retries, or its default, to a spec that has its kind.
+func (f *submitFlags) setRetries(fs *pflag.FlagSet, spec *model.JobSpec) error {
+	most := model.MaxFailuresKept - 1
+	if spec.Kind == model.KindBatch {
+		most = model.MaxRetries
+	}
+	switch given := fs.Changed("retries"); {
+	case given:
+		spec.LimitRetries(f.retries)
+	case spec.Completions > 1:
+		spec.Retries = config.DefaultArrayRetries
+	}
+	if f.retries < 0 || f.retries > most {
+		return fmt.Errorf("--retries %d: must be between 0 and %d", f.retries, most)
+	}
+	return nil
+}

@@ -1,0 +1,161 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+// NewWhy returns the `hearth why` command.
+func NewWhy(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "why JOB",
+		Short: "Explain why a job is waiting or has failed",
+		Long: `Explain why a job is waiting, or why it has failed, and what to change. It says
+plainly if the job can never start. Use it when Spark logs "Initial job has not
+accepted any resources".
+
+` + jobArgumentHelp + ` For the name of a schedule, it also explains the next run.
+
+For scripts, -o json gives each reason a code and its numbers as separate fields.
+docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
+		Example: "  hearth why etl.py\n  hearth why driver-20261130061500-0003 -o json",
+		Args:    cobra.ExactArgs(1),
+	}
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		v, err := explain(ctx, c, args[0])
+		return v, func(w io.Writer) error { return printWhy(w, v) }, err
+	}
+	return cmdutil.ShowCommand(s, cmd, call)
+}
+
+// explain resolves the argument of `hearth why`. For the name of a schedule, it also explains the next run.
+func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, error) {
+	id, _, _ := cutProcess(text)
+	if _, err := model.JobID(id).Number(); err == nil {
+		return c.Why(ctx, id)
+	}
+	job, _, err := findJobOrParent(ctx, c, api.JobRequest{ID: text}, id)
+	if errors.Is(err, model.ErrNotFound) {
+		if schedule, scheduleErr := explainSchedule(ctx, c, text); scheduleErr == nil {
+			return schedule, nil
+		}
+	}
+	if err != nil {
+		return api.Why{}, err
+	}
+	v, err := c.Why(ctx, string(job.ID))
+	if err == nil && job.Scheduled && job.Name == text {
+		schedule, _ := explainSchedule(ctx, c, text) // without a leader, the job's reasons still say so
+		v.Reasons = append(v.Reasons, schedule.Reasons...)
+	}
+	return v, err
+}
+
+// printWhy states the job's state, and then each reason and the remedy in a paragraph of its own.
+func printWhy(w io.Writer, v api.Why) error {
+	paragraphs := []string{stateSentence(v)}
+	if v.Never && v.Kind != whyScheduleKind {
+		paragraphs[0] += " " + neverSentence(v)
+	}
+	if model.JobState(v.State).Terminal() {
+		// The text is "STATE: outcome", and the reasons add to it.
+		if outcome := strings.TrimPrefix(v.Text, v.State+": "); outcome != "terminated" {
+			paragraphs = append(paragraphs, sentence(outcome))
+		}
+	} else if len(v.Reasons) == 0 {
+		paragraphs = append(paragraphs, sentence(cmp.Or(v.Text, "it is not waiting for anything")))
+	}
+	for _, r := range v.Reasons {
+		if r.Detail {
+			continue
+		}
+		text := sentence(r.Text)
+		if r.Profile != model.ProfileDefault {
+			text += fmt.Sprintf(" This concerns Spark's resource profile %d.", r.Profile)
+		}
+		if r.Never && !v.Never && r.Code != whyScheduleCode {
+			text += " Waiting will not change that."
+		}
+		paragraphs = append(paragraphs, text)
+	}
+	if v.Remedy != "" {
+		paragraphs = append(paragraphs, sentence(v.Remedy))
+	}
+	for i, text := range paragraphs {
+		if i > 0 {
+			_, _ = fmt.Fprintln(w)
+		}
+		cmdutil.Paragraph(w, "", safetext.Line(text))
+	}
+	return nil
+}
+
+// stateSentence names the job and its state, with the number of executors and the time spent waiting.
+func stateSentence(v api.Why) string {
+	if v.Kind == whyScheduleKind {
+		return fmt.Sprintf("Schedule %s has no run on record.", v.Name)
+	}
+	job := fmt.Sprintf("Job %s (%s)", v.ID, v.Name)
+	switch model.JobState(v.State) {
+	case model.JobFinished, model.JobFailed:
+		return fmt.Sprintf("%s has %s.", job, v.State)
+	case model.JobKilled:
+		return fmt.Sprintf("%s was %s.", job, v.State)
+	case model.JobUnknown:
+		return fmt.Sprintf("%s has ended, and its outcome is %s.", job, v.State)
+	case model.JobWaiting, model.JobRunning:
+	}
+	text := job + " is " + v.State
+	switch {
+	case v.State == string(model.JobWaiting):
+	case v.Waiting && v.Live == 0:
+		text += " without an executor"
+	case v.Kind != api.WhyApp && !v.Waiting: // a driver without applications counts itself
+	case v.Wanted <= 0 || v.Live > v.Wanted:
+		text += " with " + model.Plural(v.Live, "executor")
+	default:
+		text += fmt.Sprintf(" with %d of %s", v.Live, model.Plural(v.Wanted, "executor"))
+	}
+	if v.Waiting && v.Summary != api.SummaryCouldGrow {
+		text += ", and has waited for " + cmdutil.SpanMs(v.AgeMs)
+	}
+	return text + "."
+}
+
+func neverSentence(v api.Why) string {
+	const unless = ", unless you change the job, the cluster or a setting."
+	if v.State == string(model.JobWaiting) {
+		return "It can never start" + unless
+	}
+	return "It can never get the executors that it waits for" + unless
+}
+
+// sentence turns the text of a reason, which is written to follow a colon, into a sentence.
+func sentence(text string) string {
+	first, _, _ := strings.Cut(text, " ")
+	// Other words may be IDs or the names of settings, whose case matters.
+	isPlainWord := first != "" && strings.Trim(first, "abcdefghijklmnopqrstuvwxyz") == ""
+	switch {
+	case first == "failed":
+		text = "It " + text
+	case first == "driver":
+		text = "The " + text
+	case isPlainWord:
+		text = strings.ToUpper(text[:1]) + text[1:]
+	}
+	if strings.TrimRight(text, ".!?") == text {
+		text += "."
+	}
+	return text
+}
