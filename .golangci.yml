@@ -90,17 +90,17 @@ linters:
             - "!**/test/e2e/*.go"
             - "!**/test/e2e/browser/*.go"
             - "!**/test/testcluster/*.go"
-            - "!**/test/testca/*.go"
-            - "!**/test/testcgroup/*.go"
-            - "!**/test/enumtest/*.go"
-            - "!**/test/hungfile/*.go"
-            - "!**/test/leaktest/*.go"
-            - "!**/test/powercut/*.go"
-            - "!**/test/testhost/*.go"
-            - "!**/test/testport/*.go"
-            - "!**/test/teststate/*.go"
-            - "!**/test/testtier/*.go"
-            - "!**/test/sparktest/*.go"
+            - "!**/test/support/testca/*.go"
+            - "!**/test/support/testcgroup/*.go"
+            - "!**/test/support/enumtest/*.go"
+            - "!**/test/support/hungfile/*.go"
+            - "!**/test/support/leaktest/*.go"
+            - "!**/test/support/powercut/*.go"
+            - "!**/test/support/testhost/*.go"
+            - "!**/test/support/testport/*.go"
+            - "!**/test/support/teststate/*.go"
+            - "!**/test/support/testtier/*.go"
+            - "!**/test/support/sparktest/*.go"
           list-mode: lax
           deny:
             - pkg: testing
@@ -291,7 +291,7 @@ linters:
       - path: (^|/)(fsm|scheduler)/.*_test\.go$
         linters: [forbidigo]
         text: fsm and scheduler (read no clock|use no randomness)
-      - path: ^(cmd|deploy/dist|test/bench/hearth-bench|test/repeat|test/skips)/
+      - path: ^(cmd|deploy/dist|test/bench/hearth-bench|test/repeat|test/support/skips)/
         linters: [forbidigo]
         text: only cmd
       # Example functions print their expected output.
@@ -303,6 +303,6 @@ linters:
         linters: [forbidigo]
         text: only cmd exits|settings come through
       # Archtest lets only tests import test/testcluster.
-      - path: ^(cmd|deploy/dist|test/bench/hearth-bench|test/e2e|test/testcluster|test/testtier)/
+      - path: ^(cmd|deploy/dist|test/bench/hearth-bench|test/e2e|test/testcluster|test/support/testtier)/
         linters: [forbidigo]
         text: settings come through

@@ -196,7 +196,7 @@ nightly-steps:
 # slowest come first. Concurrent use of fsm is tested through masterd.
 CONCURRENT = $$(git grep --untracked -lE '^\s*go [a-z(]|\bchan\b|AfterFunc|"sync(/atomic)?"|/(errgroup|synctest|testcluster)"' \
 	-- '*.go' ':!*.pb.go' ':!fsm' ':!test' | $(DIRECTORIES))
-RACE_PACKAGES = ./raftnode ./workerd ./masterd/... ./cmd/hearth $(CONCURRENT) ./spark/... ./test/simnet ./test/leaktest
+RACE_PACKAGES = ./raftnode ./workerd ./masterd/... ./cmd/hearth $(CONCURRENT) ./spark/... ./test/support/simnet ./test/support/leaktest
 
 # By default, every process that was built with -race sleeps for a second when it exits.
 export GORACE := atexit_sleep_ms=0 suppressions=$(ROOT)/tools/race-suppressions.txt

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/simnet"
 )
 
 // noPause is longer than a simulated round trip and shorter than any backoff.

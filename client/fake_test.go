@@ -12,8 +12,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/testport"
 )
 
 // fakeCluster is the state shared by a set of fakeMasters.

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/masterd"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 	"github.com/hearthd/hearth/workerd"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 )
 
 // openOffline opens a client that uses the TLS files in dir and cannot reach any master.

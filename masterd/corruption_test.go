@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/masterd/recovery"
 	"github.com/hearthd/hearth/masterd/stats"
-	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/support/fliptest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/hearthd/hearth/masterd"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func awaitHealth(t *testing.T, m *masterd.Master, want healthpb.HealthCheckResponse_ServingStatus) {

@@ -10,9 +10,9 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 // testTimeout bounds every real-time wait.

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 func TestMain(m *testing.M) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 )
 
 func TestPublicAddr_UsesOnlyNamesInTheCertificate(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/test/sparktest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/sparktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func startWithSpark(t *testing.T, secret model.Secret) *masterd.Master {

@@ -18,8 +18,8 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testca"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // securedWeb is a two-master TLS cluster whose web UI needs no client certificate.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/enumtest"
+	"github.com/hearthd/hearth/test/support/enumtest"
 )
 
 func TestFits_ResourceLimits(t *testing.T) {

@@ -5,7 +5,7 @@ package raftnode
 import (
 	"testing"
 
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 // hashicorp/raft's randomized election timer keeps running during a takeover. If it fires at about

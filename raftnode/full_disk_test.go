@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 
 	"github.com/hashicorp/raft"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // failWrites makes one kind of write fail with ENOSPC on one member, and keeps its disk full.

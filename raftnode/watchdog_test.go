@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/hearthd/hearth/raftnode/store"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // brokenLog is a log store with an injectable append.

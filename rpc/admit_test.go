@@ -17,8 +17,8 @@ import (
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // guarded serves f on a simulated network, and returns a function that connects with a role's token.

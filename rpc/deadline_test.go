@@ -18,7 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/simnet"
 )
 
 // A server with hung handlers still acks keepalive pings, so only a deadline can fail the call.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/enumtest"
+	"github.com/hearthd/hearth/test/support/enumtest"
 )
 
 // acrossWire returns err as a client would receive it.

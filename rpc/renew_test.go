@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/simnet"
 )
 
 // One-minute certificates are renewed every 30 seconds for half an hour. No call may fail,

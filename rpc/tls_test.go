@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testca"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // The TLS alert has no details, so the client must add them.

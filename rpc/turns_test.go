@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/security/limit"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/simnet"
 	"github.com/hearthd/hearth/wire"
 )
 

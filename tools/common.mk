@@ -150,7 +150,7 @@ build:
 
 # --- tests -------------------------------------------------------------------
 
-# STRICT_SKIPS=true fails on a skipped test that is not in test/skips/allowed.txt. The tiers set it.
+# STRICT_SKIPS=true fails on a skipped test that is not in test/support/skips/allowed.txt. The tiers set it.
 STRICT_SKIPS ?= false
 
 # $(call gotest,ARGS) runs go test, never from the result cache. It prints one line per package, the
@@ -159,7 +159,7 @@ STRICT_SKIPS ?= false
 gotest = $(TOOLS)/gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped \
 	--jsonfile $(CACHE)/$@.json -- -count=1 -vet=off $(1) 2>&1 | tee $(CACHE)/$@.log | \
 	tools/short-report.sh || { echo "full output: $(CACHE)/$@.log" >&2; exit 1; }; \
-	$(GO) run ./test/skips -strict=$(STRICT_SKIPS) $@ $(CACHE)/$@.json
+	$(GO) run ./test/support/skips -strict=$(STRICT_SKIPS) $@ $(CACHE)/$@.json
 
 # A filter that turns file names into package arguments.
 DIRECTORIES := xargs dirname | sort -u | sed 's|^|./|'

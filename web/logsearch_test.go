@@ -14,7 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 func TestLogMatcher_DoesNotDependOnChunks(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/hungfile"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/hungfile"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // More launches block than the worker starts concurrently.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/fliptest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/fliptest"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"

@@ -20,8 +20,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testport"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testport"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/logship"

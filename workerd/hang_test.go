@@ -12,7 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testport"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testport"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 

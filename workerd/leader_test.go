@@ -12,7 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/testport"
 	"github.com/hearthd/hearth/wire"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/recordlog"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"

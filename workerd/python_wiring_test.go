@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testport"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testport"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/python/uv"
 )

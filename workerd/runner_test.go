@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/unixsocket"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 

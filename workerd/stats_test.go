@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 

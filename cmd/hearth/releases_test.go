@@ -18,7 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // releasesDir has one fixture per release. They enforce docs/reference/compatibility.md, so make golden must not

@@ -12,8 +12,8 @@ import (
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/test/executortest"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/executortest"
+	"github.com/hearthd/hearth/test/support/testport"
 	"github.com/hearthd/hearth/wire"
 )
 

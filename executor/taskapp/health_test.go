@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/executortest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/executortest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestHealth_RequiresExecutorSecretAndLeaderSession(t *testing.T) {

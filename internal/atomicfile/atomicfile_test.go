@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/support/fliptest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

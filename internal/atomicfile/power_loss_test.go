@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hearthd/hearth/test/powercut"
+	"github.com/hearthd/hearth/test/support/powercut"
 )
 
 func TestPowerLoss_WriteIsDurable(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	gocron "github.com/netresearch/go-cron"
 
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // referenceNext is Next with the parser and the search of another library. It repeats the search in every period.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/hearthd/hearth/test/hungfile"
+	"github.com/hearthd/hearth/test/support/hungfile"
 )
 
 // parseStat reads line as the stat file of process 77.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/test/powercut"
+	"github.com/hearthd/hearth/test/support/powercut"
 )
 
 func TestPowerLoss_KeepsRecordsAfterSync(t *testing.T) {

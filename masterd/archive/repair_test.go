@@ -16,7 +16,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 // faultyPeer is a master whose listings take delay, and then return listErr. Its reads return getErr.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/teststate"
 )
 
 func TestRetention_OldApplicationLosesItsOldExecutors(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // TestSweep_CostAtHalfAMillionObjects prints the figures in docs/internals/store-sizes.md. Three masters read one directory.

@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/teststate"
 	"github.com/hearthd/hearth/wire"
 )
 

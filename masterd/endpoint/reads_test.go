@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/teststate"
 )
 
 // endedJobsNamedETL returns a replica whose history has n jobs with the same name.

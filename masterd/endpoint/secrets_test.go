@@ -9,7 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/teststate"
 )
 
 // placeWithSecret stores the secret "db" and places a driver that needs it.

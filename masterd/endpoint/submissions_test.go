@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/teststate"
 )
 
 func TestSubmission_OnlyTheSubmittingOwnerReadsItUnmasked(t *testing.T) {

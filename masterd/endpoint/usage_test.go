@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/teststate"
 	"github.com/hearthd/hearth/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/support/fliptest"
 )
 
 func TestIdentity_ConcurrentPromises(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/support/fliptest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/teststate"
 )
 
 // problemsOf is the rig's Deps.Problems.

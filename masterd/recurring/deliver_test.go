@@ -25,9 +25,9 @@ import (
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/teststate"
 	"github.com/hearthd/hearth/wire"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 func everyMinute(name string) api.SetScheduleRequest {

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 	"github.com/hearthd/hearth/wire"
 )
 

@@ -13,8 +13,8 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/teststate"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/teststate"
 )
 
 func TestDownload_NeedsCertificateOfTheProcessWorker(t *testing.T) {

@@ -3,7 +3,7 @@ package watch
 import (
 	"testing"
 
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/test/powercut"
+	"github.com/hearthd/hearth/test/support/powercut"
 )
 
 // Each write is the last one before its power cut, so no later sync can save it.

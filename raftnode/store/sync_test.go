@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/support/fliptest"
 )
 
 // Killing a process cannot show a missing sync, because the page cache survives it.

@@ -15,8 +15,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/store"
 	"github.com/hearthd/hearth/security/limit"
-	"github.com/hearthd/hearth/test/testport"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testport"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestHello_RoundTrip(t *testing.T) {

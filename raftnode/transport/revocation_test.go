@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/testca"
 )
 
 // A compromised master does not close its own end, whichever end dialed.

@@ -8,7 +8,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/enumtest"
+	"github.com/hearthd/hearth/test/support/enumtest"
 )
 
 const busyBehindB = "BUSY the job needs 2 cores per executor, but none is free; ben holds 4 cores (b.py)"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/enumtest"
+	"github.com/hearthd/hearth/test/support/enumtest"
 )
 
 func TestSummary_FitsATableForEveryCode(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/preempt"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

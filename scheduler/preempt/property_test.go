@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/fairshare"
 	"github.com/hearthd/hearth/scheduler/preempt"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 var randomUsers = []string{"ann", "ben", "cy"}

@@ -12,7 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/scheduler/preempt"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // submit submits a job of one process, which succeeds after some seconds unless they are 0.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // onePreemptionMs is how long a second user waits for a hold: preempt_after, and a step to notice the wait.

@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/scheduler/preempt"
-	"github.com/hearthd/hearth/test/enumtest"
+	"github.com/hearthd/hearth/test/support/enumtest"
 )
 
 // blocking is what a reason of `hearth why` says about the next scheduler pass.

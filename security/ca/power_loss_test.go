@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/powercut"
+	"github.com/hearthd/hearth/test/support/powercut"
 )
 
 // fileSizes returns the size of each file below dir. Contents would put keys into the test's output.

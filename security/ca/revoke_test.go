@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/simnet"
 )
 
 // monitoredConn is an established worker connection that the master wraps with MonitorPeer.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 )
 
 func TestRejects_OnlyOnCertificateAlert(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 )
 
 func TestHTTPS_SelectsAndReloadsPublicCertificate(t *testing.T) {

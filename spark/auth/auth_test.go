@@ -19,8 +19,8 @@ import (
 
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/spark/frame"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 // writes records each Write call.

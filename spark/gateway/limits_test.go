@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/frame"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 // ownSecrets takes each secret for a user of its own.

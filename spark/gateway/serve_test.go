@@ -17,8 +17,8 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/spark/javaser"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 func array(class string, items ...any) *javaser.Array {

@@ -25,7 +25,7 @@ import (
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/submit"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 const (

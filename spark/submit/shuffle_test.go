@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 func TestWithShuffleService_NeedsAllEligibleWorkers(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 func TestListeners_HaveFuzzTargets(t *testing.T) {
 	// simnet is in-memory, unixsocket listens on behalf of its callers, the benchmark probe
 	// accepts only its own connection, the installer accepts none, and only tests link the rest.
-	exempt := []string{"test/simnet", "internal/unixsocket", "test/bench", "cmd/internal/install", "test/e2e", "test/testcluster", "test/testport"}
+	exempt := []string{"test/support/simnet", "internal/unixsocket", "test/bench", "cmd/internal/install", "test/e2e", "test/testcluster", "test/support/testport"}
 	got, err := CheckListeners(root, Listeners(), exempt)
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/powercut"
+	"github.com/hearthd/hearth/test/support/powercut"
 )
 
 // host is the simulated machine of one daemon.

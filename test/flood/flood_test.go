@@ -15,9 +15,9 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 // The tests lower the quota and the length of the history, so that they reach them quickly.

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 // restEntries has an entry for each action of Spark's REST API.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 // The driver's host vanishes before any executor registers. No executor may become RUNNING, and the

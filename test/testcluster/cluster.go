@@ -16,9 +16,9 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
 

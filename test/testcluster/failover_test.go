@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 // Measures from the kill to the first response at a client of the standbys. Virtual time counts

@@ -17,8 +17,8 @@ import (
 
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 // runFewSeeds runs a long scenario with at most five seeds.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/simnet"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )

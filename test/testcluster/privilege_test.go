@@ -22,7 +22,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/driverstate"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd"

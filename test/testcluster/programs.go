@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/executor"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/support/simnet"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/hearthd/hearth/masterd/summary"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/transport"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 )
 
 // startService starts three masters, two workers and an application with three executors.

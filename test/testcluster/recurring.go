@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/duetest"
+	"github.com/hearthd/hearth/test/support/duetest"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/test/sparktest"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/sparktest"
+	"github.com/hearthd/hearth/test/support/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

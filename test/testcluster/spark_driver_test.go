@@ -16,8 +16,8 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

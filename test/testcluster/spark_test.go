@@ -15,9 +15,9 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/reconcile"
 )

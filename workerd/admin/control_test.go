@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestClient_TimesOut(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testhost"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testhost"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/purge"
 	"github.com/hearthd/hearth/workerd/python"

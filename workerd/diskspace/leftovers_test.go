@@ -12,7 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/launcher"

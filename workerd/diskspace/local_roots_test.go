@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hearthd/hearth/test/testhost"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testhost"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // a and b are volumes of 100 units and 100 inodes. b/spark does not exist until a launch creates it.

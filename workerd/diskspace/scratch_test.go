@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/workdir"
 )

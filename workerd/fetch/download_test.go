@@ -27,8 +27,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/simnet"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/simnet"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd/reconcile"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/jobfile"

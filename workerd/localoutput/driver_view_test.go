@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/testport"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/internal/diagnose"
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 )
 
 // The scripts run in the owner's /tmp. $host is a directory that the sandbox does not replace.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/python"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testhost"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testhost"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/workdir"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 	"github.com/hearthd/hearth/wire"
 )
 

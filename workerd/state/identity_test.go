@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/statefile"
-	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/support/fliptest"
 )
 
 func TestIdentity_PersistsAcrossRestarts(t *testing.T) {

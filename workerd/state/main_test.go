@@ -5,7 +5,7 @@ package state
 import (
 	"testing"
 
-	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

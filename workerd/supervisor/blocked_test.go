@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/test/hungfile"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/hungfile"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // startBlocked starts a hung program. The channel gets the result of Start.

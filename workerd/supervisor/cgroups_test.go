@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/cgroup"
-	"github.com/hearthd/hearth/test/testcgroup"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testcgroup"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // smallHost is a rig on a host with 256 MiB, of which the last 32 count as a shortage, and 400 process IDs.

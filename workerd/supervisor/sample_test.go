@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestMeter_Sums(t *testing.T) {

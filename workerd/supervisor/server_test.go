@@ -20,7 +20,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/unixsocket"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // agentProcess is an agent subprocess with a supervisor and five process trees.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/cgroup"
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestExit_CodesAndSignals(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/launcher"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/testhost"
+	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/workdir"
 )

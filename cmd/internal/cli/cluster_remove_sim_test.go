@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
 

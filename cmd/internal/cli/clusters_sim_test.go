@@ -17,8 +17,8 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/testca"
 )
 
 // wantPlain is like simCLI.want, but does not add --masters. It returns the output.

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/support/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/cmd/localcluster"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // shell starts a node that runs script instead of a daemon. $1 is its data directory.

@@ -19,8 +19,8 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/leaktest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/leaktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 

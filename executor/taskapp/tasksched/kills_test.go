@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/executortest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/executortest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestKillList_RetriesThroughOutage(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hearthd/hearth/executor"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/executortest"
+	"github.com/hearthd/hearth/test/support/executortest"
 	"github.com/hearthd/hearth/wire"
 )
 

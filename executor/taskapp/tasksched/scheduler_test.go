@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/executortest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/executortest"
+	"github.com/hearthd/hearth/test/support/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 

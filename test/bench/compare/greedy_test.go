@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/test/bench"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testcgroup"
+	"github.com/hearthd/hearth/test/support/testcgroup"
 )
 
 const (

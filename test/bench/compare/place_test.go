@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/test/bench"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // A smoke test: the run is too small for its measurements to mean anything.

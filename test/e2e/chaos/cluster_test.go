@@ -22,7 +22,7 @@ import (
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testcgroup"
+	"github.com/hearthd/hearth/test/support/testcgroup"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/duetest"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/support/duetest"
 )
 
 // The names of two jobs, and of the files to which their processes log.

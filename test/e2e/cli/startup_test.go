@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/testport"
 )
 
 // Each error must name what is in the way and the fix. Package tlsconf tests expired certificates.

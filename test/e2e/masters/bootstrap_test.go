@@ -10,7 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // Each round starts three masters together on empty data directories. It is

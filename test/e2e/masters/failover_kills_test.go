@@ -7,7 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // Repeatedly kills the leader under load and checks that no acknowledged write is lost.

@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {

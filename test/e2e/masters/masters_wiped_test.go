@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestMaster_RejoinsAfterDiskLoss(t *testing.T) {

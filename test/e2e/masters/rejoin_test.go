@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // wipeMasters restarts all masters on the same addresses with empty data directories, which

@@ -12,8 +12,8 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
-	"github.com/hearthd/hearth/test/fliptest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/fliptest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // previousVariable names a binary that supports a lower feature level than the binary under test,

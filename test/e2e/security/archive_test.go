@@ -17,8 +17,8 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testport"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testport"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // outliveMachines runs work, calls beforeDrain, removes the worker and the leader, and reads the logs.

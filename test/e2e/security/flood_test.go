@@ -20,8 +20,8 @@ import (
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/sparktest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/sparktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // The master has the lowest open file limit that it accepts, and the attacker shares the victims' address.

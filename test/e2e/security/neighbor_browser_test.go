@@ -22,8 +22,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/browser"
-	"github.com/hearthd/hearth/test/sparktest"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/sparktest"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // The accounts of the test's browser, and of another user of the machine.

@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/browser"
-	"github.com/hearthd/hearth/test/sparktest"
+	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
 // hostileUI tries every way to read the page at the path %q, and collects the results in window.loot.

@@ -22,7 +22,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/browser"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // bobsScript runs on Bob's site and in his Spark UI. It follows the definitions of site, bob and ann, which are URLs.

@@ -32,7 +32,7 @@ import (
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // rotation returns the certificate lifetime and the number of renewals. Certificates are renewed at

@@ -21,7 +21,7 @@ import (
 	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/testport"
 )
 
 // The types of Spark's messages, from org.apache.spark.network.protocol.Message.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // Bob attacks Ann's work and the cluster's keys in the packaged set-up. Her Spark jobs must still finish.

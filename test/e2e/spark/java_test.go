@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/testport"
 )
 
 // forEveryRelease is forEachSpark, but includes the releases that otherwise get only a smoke test.

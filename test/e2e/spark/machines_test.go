@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // newStreamRig follows the install guide on hosts without Spark. It then starts a supervised driver and a

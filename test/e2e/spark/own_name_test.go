@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // gangRing has each member listen on its own host and connect to the next.

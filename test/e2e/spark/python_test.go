@@ -12,7 +12,7 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // numpyQuery defines query, whose pandas UDF waits like that of gatedQuery. It returns the version of NumPy, the

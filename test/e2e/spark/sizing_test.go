@@ -11,7 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testcgroup"
+	"github.com/hearthd/hearth/test/support/testcgroup"
 )
 
 // poolMiB is the size of Spark's memory pool for a heap, from UnifiedMemoryManager.

@@ -19,7 +19,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // relaunchWithin is the time that docs/concepts/reliability.md promises for a supervised driver.

@@ -22,7 +22,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/support/testport"
 )
 
 // withEnvScript returns a copy of the installation whose conf/spark-env.sh is script.

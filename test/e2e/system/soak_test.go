@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // soakDuration returns how long a soak test runs. Only "make -C test/e2e soak" sets it.

@@ -16,7 +16,7 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // pythonWorker is a cluster whose root worker has TLS, tokens, the sandbox, uv, and an index with the module lib.

@@ -22,8 +22,8 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/browser"
-	"github.com/hearthd/hearth/test/testca"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testca"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // shots checks that the page fits a tablet and a phone, and saves it in light, dark and narrow variants.

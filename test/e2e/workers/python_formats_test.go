@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // backend builds the module lib, which prints the setting "text". It needs no package from an index.

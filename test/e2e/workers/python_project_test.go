@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // project is the current directory, and a cluster whose worker sees nothing of it.

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
-	"github.com/hearthd/hearth/test/testport"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testport"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // simpleIndex serves a directory as a package index without hashes.

@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestReloader_LogLevel(t *testing.T) {

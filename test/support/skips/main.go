@@ -72,7 +72,7 @@ func run(target, path string, strict bool, out io.Writer) error {
 	}
 	if strict && len(forbidden) > 0 {
 		return fmt.Errorf("make %s must not skip these tests in a tier; provide what they need, or add a rule to "+
-			"test/skips/allowed.txt:\n  %s", target, strings.Join(forbidden, "\n  "))
+			"test/support/skips/allowed.txt:\n  %s", target, strings.Join(forbidden, "\n  "))
 	}
 	return nil
 }

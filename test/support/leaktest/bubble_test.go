@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestMain(m *testing.M) { Main(m) }
@@ -28,7 +28,7 @@ func TestBubble_ReportsFailuresBriefly(t *testing.T) {
 		t.Run("fatal", func(t *testing.T) { Bubble(t, func(t *testing.T) { leak(t); t.Fatal("original failure") }) })
 		t.Run("leak", func(t *testing.T) { Bubble(t, leak) })
 		t.Run("hang", func(t *testing.T) { Bubble(t, func(*testing.T) { blockForever() }) })
-		t.Run("ignored", func(t *testing.T) { Bubble(t, leak, "github.com/hearthd/hearth/test/leaktest.blockForever") })
+		t.Run("ignored", func(t *testing.T) { Bubble(t, leak, "github.com/hearthd/hearth/test/support/leaktest.blockForever") })
 		t.Run("timer", func(t *testing.T) { Bubble(t, func(*testing.T) { go time.Sleep(time.Minute) }) })
 		return
 	}
