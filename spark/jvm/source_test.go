@@ -44,9 +44,9 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 
 // A rename on one side would otherwise fail only with real Spark.
 func TestNames_AreTheSameInGo(t *testing.T) {
-	onlyInJava := []string{".hearth-downloads", "hearth-allocation", "hearth-warm-up"}
+	onlyInJava := []string{".hearth-downloads", "hearth-allocation", "hearth-progress", "hearth-warm-up"}
 	var goSource strings.Builder
-	for _, pattern := range []string{"../*/*.go", "../../model/*.go", "../../config/*.go", "../../web/*.go", "../../executor/*.go"} {
+	for _, pattern := range []string{"../*/*.go", "../../model/*.go", "../../config/*.go", "../../web/*.go", "../../executor/*.go", "../../workerd/proclog/*.go"} {
 		goSource.WriteString(readAll(t, pattern))
 	}
 	inGo := strings.ToLower(goSource.String()) // as in headers

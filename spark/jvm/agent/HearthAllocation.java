@@ -56,7 +56,7 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
   public Map init(SparkContext context, PluginContext unused) {
     this.context = context;
     SparkConf conf = context.conf();
-    removeFromPlugins(conf);
+    removeFromPlugins(conf, "HearthAllocation");
     if (!context.master().startsWith("spark://")) {
       return Collections.emptyMap();
     }
@@ -96,10 +96,10 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
             + ". Upgrade Hearth, or choose another release with --spark-version.");
   }
 
-  /** Executors get the driver's properties, and need not have this class. */
-  private static void removeFromPlugins(SparkConf conf) {
+  /** Executors get the driver's properties, and need not have the plugin's class. */
+  static void removeFromPlugins(SparkConf conf, String plugin) {
     List others = new ArrayList(Arrays.asList((Object[]) conf.get(PLUGINS, "").split(",")));
-    others.removeAll(Arrays.asList(new Object[] {"HearthAllocation", ""}));
+    others.removeAll(Arrays.asList(new Object[] {plugin, ""}));
     if (others.isEmpty()) {
       conf.remove(PLUGINS);
     } else {

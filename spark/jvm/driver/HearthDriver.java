@@ -21,9 +21,9 @@ import scala.Option;
 import scala.Tuple4;
 
 /**
- * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with three
- * additions: it prepares the working directory, the application reads the deploy mode "cluster",
- * and it adds the plugin HearthEventLog.
+ * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with four
+ * additions: it prepares the working directory, the application reads the deploy mode "cluster", it
+ * adds the plugins HearthEventLog and HearthProgress, and it installs HearthLogMarker.
  */
 public class HearthDriver extends SparkSubmit {
   /** Holds the downloads that must not appear in the working directory. */
@@ -83,6 +83,10 @@ public class HearthDriver extends SparkSubmit {
   }
 
   public Tuple4 prepareSubmitEnvironment(SparkSubmitArguments args, Option hadoopConf) {
+    try {
+      HearthLogMarker.install(args.mainClass());
+    } catch (Throwable e) { // the job has replaced log4j, so --follow shows all its records
+    }
     String submitted = args.primaryResource();
     prepareDirectory(args);
     String local = args.primaryResource();
@@ -92,6 +96,8 @@ public class HearthDriver extends SparkSubmit {
     if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
       conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
     }
+    String plugins = "spark.plugins.defaultList";
+    conf.set(plugins, "HearthProgress," + conf.get(plugins, ""));
     try {
       addPlugin("HearthEventLog", ".hearth-event-log.java", conf);
     } catch (Exception e) {

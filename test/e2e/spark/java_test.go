@@ -81,7 +81,7 @@ func TestSparkJava_Compiles(t *testing.T) {
 			t.Fatal("found no Java files")
 		}
 		main := []string{jvm.Compiler, e2e.SparkTestdata(t, "Compile.java"), "Compile"}
-		startJava(t, s, "", append(main, files...)...).Succeed(t)
+		startJava(t, s, agentJar(t), append(main, files...)...).Succeed(t)
 	})
 }
 
