@@ -2,6 +2,7 @@
 
 import atexit
 import os
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -57,6 +58,8 @@ class Session:
         if not is_remote():
             # Without this, the functions of a full PySpark look for a local JVM. Its own builder sets it too.
             os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
+        if hasattr(sys, "ps1"):  # a notebook or a prompt; the bar would corrupt the stdout of a script
+            os.environ.setdefault("SPARK_CONNECT_PROGRESS_BAR_ENABLED", "1")
         self.cluster = cluster
         self.job = job
         self.spark = SparkSession.builder.channelBuilder(MastersChannelBuilder(connection)).create()
