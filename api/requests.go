@@ -234,9 +234,13 @@ const (
 	LogStderr LogStream = "stderr"
 	// LogEvents is the Spark event log of a cluster-mode driver. It cannot be followed.
 	LogEvents LogStream = "events"
+	// LogProgress is one line that says what a running Spark driver in cluster mode is doing, such as "stage 3: 12/200
+	// tasks, 4 executors". Each read returns the current line, whatever its offset, or nothing if the line is not
+	// available. The wording is for people, and may change.
+	LogProgress LogStream = "progress"
 )
 
-// Valid reports whether s is a known stream.
+// Valid reports whether s is a stream that workers store and archive, which LogProgress is not.
 func (s LogStream) Valid() bool { return s == LogStdout || s == LogStderr || s == LogEvents }
 
 // LogRequest selects part of an executor's output.

@@ -47,7 +47,7 @@ func (h *Handler) logRequestOf(r *http.Request) (api.LogRequest, error) {
 		return api.LogRequest{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
 	req := api.LogRequest{Ref: ref, Stream: api.LogStream(r.PathValue("stream"))}
-	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
+	if req.Stream != api.LogStdout && req.Stream != api.LogStderr && req.Stream != api.LogProgress {
 		return req, invalid("stream %q: must be %s or %s", req.Stream, api.LogStdout, api.LogStderr)
 	}
 	text := cmp.Or(r.URL.Query().Get("offset"), "0")

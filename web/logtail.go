@@ -51,6 +51,15 @@ func tailedExecutor(job api.JobView) (api.ExecutorView, bool) {
 	return lastWhere(job.Executors, hasLog)
 }
 
+// ProgressPath returns where hearth.js reads the progress of a running driver, or "" if there is none that the viewer
+// may read.
+func (b jobBody) ProgressPath() string {
+	if b.Tail == nil || b.Tail.Process.Terminal || !model.IsDriver(b.Tail.Process.Job) {
+		return ""
+	}
+	return "/v1" + LogPath(b.Tail.Process.Job, b.Tail.Process.ID, string(api.LogProgress))
+}
+
 func hasLog(e api.ExecutorView) bool { return e.StdoutPath != "" }
 
 func lastWhere(list []api.ExecutorView, matches func(api.ExecutorView) bool) (api.ExecutorView, bool) {

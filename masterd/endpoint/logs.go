@@ -24,7 +24,7 @@ func (s *ClusterService) ReadLog(ctx context.Context, req api.LogRequest, send f
 }
 
 func (s *ClusterService) readLogAs(ctx context.Context, who api.Reader, req api.LogRequest, send sendFunc) error {
-	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
+	if req.Stream != api.LogStdout && req.Stream != api.LogStderr && req.Stream != api.LogProgress {
 		who.Groups = nil // Spark's event log contains the environment
 	}
 	wake, unwatch := s.Hub.WatchJob(req.Ref.Job)
@@ -70,7 +70,21 @@ func (s *ClusterService) readLog(
 	if err := s.Views.authorizeRead(v, who, "logs", req.Ref.Job); err != nil {
 		return err
 	}
+	if req.Stream == api.LogProgress {
+		s.fetchProgress(ctx, v, req, send)
+		return nil
+	}
 	return s.fetchLog(ctx, req, send)
+}
+
+// fetchProgress sends the progress of a running process, if its worker responds promptly. It reports no error, because
+// callers poll, and a client would retry an error on every other master.
+func (s *ClusterService) fetchProgress(ctx context.Context, v *fsm.View, req api.LogRequest, send sendFunc) {
+	ctx, cancel := context.WithTimeout(ctx, doubtfulSourceTimeout)
+	defer cancel()
+	if e, ok := v.Executor(req.Ref); ok && !e.State.Terminal() {
+		_ = s.readFromWorkers(ctx, v, req, send)
+	}
 }
 
 // wasPlaced reports whether the state shows that a process exists or has existed.

@@ -176,6 +176,26 @@
     return "";
   }
 
+  // Keep the progress on a job's page current. Like the log, it comes from a worker, which must not delay the page.
+  async function showProgress() {
+    const currentPart = () => document.querySelector('[data-live="progress"]');
+    currentPart().dataset.was = currentPart().outerHTML; // so that adopt keeps the text
+    for (;;) {
+      const part = currentPart();
+      if (part.dataset.source && !document.hidden) {
+        try {
+          const response = await fetch(part.dataset.source + "?limit=1024", { cache: "no-store" });
+          if (response.status === 401 || response.status === 403) delete part.dataset.source; // each refusal is audited
+          const line = response.ok ? await response.text() : "";
+          part.textContent = line && "Progress: " + line;
+        } catch (e) {
+          part.textContent = ""; // refresh reports the unreachable master
+        }
+      }
+      await new Promise((done) => setTimeout(done, 2000));
+    }
+  }
+
   document.addEventListener("submit", (event) => {
     const question = event.target.dataset.confirm;
     if (question && !confirm(question)) event.preventDefault();
@@ -187,6 +207,7 @@
   if (still) { setInterval(refresh, pollInterval); return; }
   follow();
   if (document.querySelector('[data-live="log"]')) showLogEnds();
+  if (document.querySelector('[data-live="progress"]')) showProgress();
   setInterval(refresh, pollInterval);
   document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
 })();

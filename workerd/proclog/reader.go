@@ -56,7 +56,7 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	if !req.Stream.Valid() {
+	if !req.Stream.Valid() && req.Stream != api.LogProgress {
 		return fmt.Errorf("read log of %s: stream %q: %w", req.Ref, req.Stream, model.ErrInvalid)
 	}
 	release, err := l.slots.Take(limit.UserFrom(ctx), 1)
@@ -64,6 +64,9 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 		return err
 	}
 	defer release()
+	if req.Stream == api.LogProgress {
+		return send(api.LogChunk{Data: []byte(readProgress(l.dir, rel))})
+	}
 	alive := func() bool { return l.alive(ctx, req.Ref) }
 	t := &tail{root: l.dir.Root(), path: rel + "/" + string(req.Stream), send: send, alive: alive}
 	defer t.close()
