@@ -23,7 +23,7 @@ import (
 const enforceMemoryHelp = "make --memory a hard limit, and run only on workers that enforce it"
 
 // workFlags are shared by the commands that start a job. `hearth spark submit` turns them into Spark properties.
-// `hearth rerun` and `hearth schedule run` have only those of bindWaiting.
+// `hearth rerun` and `hearth schedule run` have only those of bindRestarting.
 type workFlags struct {
 	cluster    cmdutil.ClusterFlags
 	out        cmdutil.Output
@@ -40,6 +40,7 @@ type workFlags struct {
 	wait       bool
 	detach     bool
 	follow     bool
+	verbose    bool
 	recurring  recurringFlags
 
 	killOnInterrupt bool
@@ -76,6 +77,12 @@ func (f *workFlags) bindWaiting(cmd *cobra.Command) {
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
 	fs.BoolVarP(&f.detach, "detach", "d", false, "return immediately, even if the job has to wait for a worker")
 	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the job if this command gets SIGINT or SIGTERM")
+}
+
+// bindRestarting registers the flags of a command that starts a stored submission, which may be a Spark job.
+func (f *workFlags) bindRestarting(cmd *cobra.Command) {
+	f.bindWaiting(cmd)
+	cmd.Flags().BoolVarP(&f.verbose, "verbose", "v", false, "with --follow, also print Spark's INFO records")
 }
 
 const (

@@ -122,7 +122,7 @@ func (p progress) describe(e api.ExecutorView) string {
 // follow streams the output of the chosen executors, including future ones, until they or the
 // job have terminated. It returns the last view.
 func follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (api.JobView, error) {
-	v, err := awaitPlacement(ctx, c, out.notices, id, out.waitHint)
+	v, err := awaitPlacement(ctx, c, id)
 	if err != nil {
 		return v, err
 	}

@@ -51,7 +51,8 @@ Values that look like passwords are masked.
 
 func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
 	job, err := c.Job(ctx, api.JobRequest{ID: text})
-	return job, func(w io.Writer) error { return printJob(w, job) }, err
+	doing := sparkProgress(ctx, c, progressOf(job))
+	return job, func(w io.Writer) error { return printJob(w, job, doing) }, err
 }
 
 // JobURLView is the JSON output of `hearth job show --url`.
@@ -65,18 +66,25 @@ func showJobURL(ctx context.Context, c *cmdutil.Session, text string) (any, func
 	if err != nil {
 		return nil, nil, err
 	}
-	cluster, err := c.Status(ctx)
+	url, err := jobURL(ctx, c, job.ID)
 	if err != nil {
 		return nil, nil, err
 	}
-	v := JobURLView{Version: api.ViewVersion}
-	if base := cmdutil.WebURL(c.Config, cluster); base != "" {
-		v.URL = strings.TrimSuffix(base, "/") + "/jobs/" + string(job.ID)
-	}
+	v := JobURLView{Version: api.ViewVersion, URL: url}
 	return v, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, v.URL)
 		return err
 	}, nil
+}
+
+// jobURL returns the address of a job's page, or "" if no master serves the web UI.
+func jobURL(ctx context.Context, c *cmdutil.Session, id model.JobID) (string, error) {
+	cluster, err := c.Status(ctx)
+	base := cmdutil.WebURL(c.Config, cluster)
+	if err != nil || base == "" {
+		return "", err
+	}
+	return strings.TrimSuffix(base, "/") + "/jobs/" + string(id), nil
 }
 
 // field prints one line of a description, unless its value is empty.
@@ -100,12 +108,14 @@ func formatTime(rfc3339 string) string {
 }
 
 // printJob prints the state of a job, then its processes, then what it uses and what it has asked for.
-func printJob(w io.Writer, v api.JobView) error {
+// doing is the result of sparkProgress.
+func printJob(w io.Writer, v api.JobView, doing string) error {
 	name := v.Name
 	if v.AppName != "" {
 		name += " (" + v.AppName + ")"
 	}
 	cmdutil.Paragraph(w, string(v.ID)+"  ", safetext.Line(name)+"  "+v.ShownState())
+	field(w, "progress", doing)
 	printOutcome(w, v)
 	printOrigin(w, v)
 	if d := v.ClusterDriver; d != nil {

@@ -43,7 +43,7 @@ peak memory 300m in the largest process, which was allocated 1g
 		}
 		tc.edit(&v)
 		var out strings.Builder
-		if err := printJob(&out, v); err != nil || !strings.Contains(out.String(), tc.want) || strings.Contains(out.String(), tc.omit) {
+		if err := printJob(&out, v, ""); err != nil || !strings.Contains(out.String(), tc.want) || strings.Contains(out.String(), tc.omit) {
 			t.Errorf("%s: got error %v and\n%s\nwant %q without %q", name, err, &out, tc.want, tc.omit)
 		}
 	}
@@ -56,7 +56,7 @@ func TestJobShow_OmitsWhatSaysNothing(t *testing.T) {
 		ClusterDriver: &api.DriverView{Attempts: []api.ExecutorView{{PID: 77}}},
 	}
 	var out strings.Builder
-	err := (&cmdutil.Output{Format: cmdutil.FormatWide}).Print(&out, v, func(w io.Writer) error { return printJob(w, v) })
+	err := (&cmdutil.Output{Format: cmdutil.FormatWide}).Print(&out, v, func(w io.Writer) error { return printJob(w, v, "") })
 	text := strings.Join(strings.Fields(out.String()), " ")
 	hasNoise := regexp.MustCompile("disconnect|MiB").MatchString(text)
 	if err != nil || hasNoise || strings.Count(text, "exit code 0") != 1 || !strings.Contains(text, "77 - - - - -") {
@@ -106,7 +106,7 @@ func TestJobShow_BeginsWithTheStateAndFitsTheWidth(t *testing.T) {
 			Command: strings.Fields(longText), Apps: []model.JobID{longAppID}, Attempts: []api.ExecutorView{process(longDriverID, 1, model.ExecutorRunning)},
 		},
 	}
-	rest := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v) })
+	rest := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v, "") })
 	for _, want := range []string{
 		longDriverID + "  etl.py  CRASHING\nwaiting     for 3m20s: a rather", "waiting will not help", `spark ui    http://d1:4040\x1b[2J`, "(3h ago)",
 		"ATTEMPT", longAppID + "/100", "15.9/16", "12.5g/17.6g", "driver addr d1:4000", "retries     2\n",
@@ -162,7 +162,7 @@ run again   hearth rerun app-1
 command     see hearth job show app-1 --submission
 executors   1 core and 512m each
 `
-	if got := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v) }); got != want {
+	if got := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v, "") }); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

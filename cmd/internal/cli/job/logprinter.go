@@ -51,10 +51,10 @@ type logPrinter struct {
 	c              logReader
 	stdout, stderr io.Writer // nil if not selected
 	notices        io.Writer
-	waitHint       string // follows the first notice that a followed job is waiting
 	tail           logTail
 	endLines       bool           // end a last line that has no newline
 	bare           bool           // omit the worker's header from stderr
+	quiet          bool           // omit Spark's routine lines from a driver's stderr
 	merged         bool           // the streams have one destination, so write only whole lines
 	pattern        *regexp.Regexp // if set, print only the lines that match, with their process and stream
 
@@ -93,9 +93,10 @@ type logCopy struct {
 	l     *logPrinter
 	w     io.Writer
 	req   api.LogRequest
-	lines bool   // write only whole lines
-	bare  bool   // the header is still to be removed
-	held  []byte // not written yet
+	lines bool         // write only whole lines
+	bare  bool         // the header is still to be removed
+	held  []byte       // not written yet
+	quiet *quietFilter // nil if all lines are shown
 	tail  logTail
 	end   int64 // where the lines of tail end; valid after seekTail
 
@@ -115,7 +116,11 @@ func (l *logPrinter) copies(e api.ExecutorView, tail logTail) []*logCopy {
 	}
 	if l.stderr != nil {
 		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail.bytes}
-		out = append(out, &logCopy{l: l, w: l.stderr, req: req, tail: tail, bare: l.bare})
+		c := &logCopy{l: l, w: l.stderr, req: req, tail: tail, bare: l.bare}
+		if l.quiet && model.IsDriver(e.Job) {
+			c.quiet = &quietFilter{}
+		}
+		out = append(out, c)
 	}
 	if l.pattern != nil {
 		for _, c := range out {
@@ -218,6 +223,9 @@ func (c *logCopy) follow(ctx context.Context, exited <-chan struct{}) error {
 
 // flush ends the line that is held back.
 func (c *logCopy) flush() error {
+	if c.quiet != nil {
+		c.held = append(c.held, c.quiet.flush()...)
+	}
 	if len(c.held) > 0 {
 		line := append(c.held, '\n')
 		c.held = nil
@@ -289,6 +297,9 @@ func (c *logCopy) write(chunk api.LogChunk) error {
 			"the worker became unavailable before it had archived everything", c.req.Stream, c.req.Ref)
 	}
 	c.req.Offset = chunkEnd(chunk)
+	if c.quiet != nil {
+		chunk.Data = c.quiet.filter(chunk.Data)
+	}
 	c.held = append(c.held, chunk.Data...)
 	if c.bare {
 		rest, partial := cutHeader(c.held)

@@ -108,10 +108,12 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 		return faultCode(pattern != nil, markUnreachable(err))
 	}
 
-	s = serialized(s.Wrap(guardTerminal))
+	screen := newConsole(s)
+	s = serialized(screen.Wrap(guardTerminal))
 	noteChosenJob(s.Err, target.text, target.job)
 	if options.follow {
-		stop := reportStalls(ctx, c, s, target.named.id)
+		reporter := statusReporter{out: screen, id: target.named.id, onlyBlocked: true}
+		stop := reporter.start(ctx, c)
 		defer stop()
 	}
 	if pattern == nil {

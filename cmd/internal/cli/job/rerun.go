@@ -47,7 +47,7 @@ like "hearth wait", and has its exit codes.`,
 			})
 		},
 	}
-	f.bindWaiting(cmd)
+	f.bindRestarting(cmd)
 	return cmd
 }
 

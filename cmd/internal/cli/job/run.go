@@ -202,6 +202,9 @@ func (f *runFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) err
 }
 
 func isTerminal(w io.Writer) bool {
+	if wrapped, ok := w.(consoleWriter); ok {
+		w = wrapped.w
+	}
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

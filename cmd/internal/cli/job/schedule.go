@@ -128,7 +128,7 @@ like "hearth wait", and has its exit codes.`,
 			return c.RunSchedule(ctx, ref(args))
 		})
 	}
-	f.bindWaiting(cmd)
+	f.bindRestarting(cmd)
 	return cmd
 }
 

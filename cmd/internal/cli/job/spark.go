@@ -32,7 +32,6 @@ type sparkFlags struct {
 	propertiesFile  string
 	extraProperties []string
 	loadDefaults    bool
-	verbose         bool
 	kill, status    string
 }
 
@@ -127,7 +126,8 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.extraProperties, "extra-properties-file", nil,
 		"file of Spark properties that overrides earlier files (repeatable)")
 	fs.BoolVar(&f.loadDefaults, "load-spark-defaults", false, "read spark-defaults.conf even with --properties-file")
-	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the Spark properties")
+	fs.BoolVarP(&f.verbose, "verbose", "v", false,
+		"print the Spark properties, and with --follow Spark's INFO records")
 	fs.StringVar(&f.kill, "kill", "", "kill the job with this `ID` instead of submitting")
 	fs.StringVar(&f.status, "status", "", "show the job with this `ID` instead of submitting")
 	fs.StringArrayVarP(&f.env, "env", "e", nil,

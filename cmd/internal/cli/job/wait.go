@@ -26,6 +26,7 @@ cluster-mode driver, or else that of the first failed executor (128+N for signal
 It is 124 on timeout, 130 if a user killed the job, 125 if the job is unknown or
 has expired from the history, and 255 on a cluster fault or if the outcome is
 unknown, as that of Spark in client mode is. The wait includes all retries.
+Meanwhile, stderr shows the job's progress, or why it is waiting.
 
 ` + jobArgumentHelp,
 		Example: "  hearth wait etl.py\n  hearth wait --timeout 1h driver-20261130061500-0003",
@@ -46,8 +47,9 @@ unknown, as that of Spark in client mode is. The wait includes all retries.
 			return faultCode(!errors.Is(err, model.ErrNotFound), markUnreachable(err))
 		}
 		noteChosenJob(s.Err, args[0], job)
+		screen := newConsole(s)
 		if !job.Terminal {
-			job, err = awaitJob(ctx, c, serialized(s), job)
+			job, err = awaitJob(ctx, c, screen, job)
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = fmt.Errorf("job %s is not done within %s", job.ID, model.FormatDuration(flags.Timeout))
@@ -62,6 +64,9 @@ unknown, as that of Spark in client mode is. The wait includes all retries.
 				return err
 			}
 		}
+		if screen.hasLiveLine() {
+			defer printLastLine(ctx, c, s.Err, job)
+		}
 		return jobExit(s.Err, job)
 	}
 	flags.Bind(cmd)
@@ -72,12 +77,13 @@ unknown, as that of Spark in client mode is. The wait includes all retries.
 }
 
 // awaitJob blocks until an active job has terminated, and returns its last view. In cluster mode it waits for the
-// driver, because an application ends with each attempt. The streams must be serialized.
-func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job api.JobView) (api.JobView, error) {
+// driver, because an application ends with each attempt.
+func awaitJob(ctx context.Context, c *cmdutil.Session, s *console, job api.JobView) (api.JobView, error) {
 	id := string(job.ID)
-	stop := reportStalls(ctx, c, s, id)
+	reporter := statusReporter{out: s, id: id}
+	stop := reporter.start(ctx, c)
 	defer stop()
-	ended, err := awaitSubmitted(ctx, c, s.Err, id, "", &workFlags{wait: true})
+	ended, err := awaitSubmitted(ctx, c, id, &workFlags{wait: true})
 	if err != nil {
 		return job, err
 	}
@@ -123,6 +129,23 @@ func jobExit(w io.Writer, v api.JobView) error {
 		return cmdutil.Exit(cmdutil.ExitFault)
 	}
 	return cmdutil.Exit(v.ExitCode)
+}
+
+// linkTimeout is how long the last line of a wait may be delayed to find the job's page.
+const linkTimeout = 2 * time.Second
+
+// printLastLine prints the outcome and the duration of a terminated job, and the address of its page.
+func printLastLine(ctx context.Context, c *cmdutil.Session, w io.Writer, v api.JobView) {
+	line := "hearth: " + string(v.State)
+	if v.StartedAt != "" {
+		line += " in " + cmdutil.SpanMs(v.ElapsedMs)
+	}
+	ctx, cancel := context.WithTimeout(ctx, linkTimeout)
+	defer cancel()
+	if url, err := jobURL(ctx, c, v.ID); err == nil && url != "" {
+		line += ": " + url
+	}
+	_, _ = fmt.Fprintln(w, line)
 }
 
 // waitAborted builds the error for a wait that timed out or was interrupted. It reminds the user

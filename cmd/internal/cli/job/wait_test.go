@@ -16,6 +16,7 @@ import (
 
 // fakeWaiter serves an application that changes periodically and may eventually be placed.
 type fakeWaiter struct {
+	stalledCluster
 	began  time.Time
 	placed time.Duration // 0 = never
 	change time.Duration // how often its record changes; 0 = never
@@ -114,7 +115,10 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), tc.limit)
 				defer cancel()
 				var out strings.Builder
-				_, err := awaitPlacement(ctx, &tc.p, &out, app, "a hint")
+				reporter := statusReporter{out: newConsole(cmdutil.Streams{Err: &out}), id: app, hint: "a hint"}
+				stop := reporter.start(ctx, &tc.p)
+				_, err := awaitPlacement(ctx, &tc.p, app)
+				stop()
 				if !errors.Is(err, tc.err) {
 					t.Errorf("error %v, want %v", err, tc.err)
 				}

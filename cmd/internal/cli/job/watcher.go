@@ -1,10 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"time"
@@ -12,17 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/driverstate"
-)
-
-// Delays before the first and each further check of why a submission is not placed.
-const (
-	firstNotice = 2 * time.Second
-	nextNotice  = 10 * time.Second
 )
 
 // waiter is the part of client.Client needed to watch a job.
@@ -75,42 +67,19 @@ func evicted(v api.JobView) int {
 	return max(n, 0)
 }
 
-// awaitPlacement blocks until the job is placed or terminal. It periodically writes the
-// reason for the delay to out. The first reason is followed by hint, unless that is empty.
-func awaitPlacement(ctx context.Context, c waiter, out io.Writer, id, hint string) (api.JobView, error) {
-	started := time.Now()
-	notice := started.Add(firstNotice)
+// awaitPlacement blocks until the job is placed or terminal.
+func awaitPlacement(ctx context.Context, c waiter, id string) (api.JobView, error) {
 	var after uint64
-	var repeats logline.Repeats
 	for {
-		watchCtx, cancel := context.WithDeadline(ctx, notice)
-		v, err := c.WaitJob(watchCtx, model.JobID(id), after)
-		due := watchCtx.Err() != nil
-		cancel()
+		v, err := c.WaitJob(ctx, model.JobID(id), after)
+		if err != nil {
+			return v, cmp.Or(ctx.Err(), err)
+		}
 		p := progressOf(v)
-		doneWaiting := p.placed || p.terminal
-		switch {
-		case err == nil && doneWaiting:
+		if p.placed || p.terminal {
 			return v, nil
-		case err == nil:
-			after = p.changeIndex
-		case ctx.Err() != nil:
-			return v, ctx.Err()
-		case !due:
-			return v, err
 		}
-		if !due {
-			continue
-		}
-		notice = time.Now().Add(nextNotice)
-		waited := time.Since(started)
-		if reason := client.Reason(ctx, c, id); repeats.Allow(reason) {
-			_, _ = fmt.Fprintf(out, "hearth: job %s is WAITING for %s: %s\n", id, cmdutil.Span(waited), reason)
-			if hint != "" {
-				_, _ = fmt.Fprintln(out, "hearth: "+hint)
-				hint = ""
-			}
-		}
+		after = p.changeIndex
 	}
 }
 
@@ -122,12 +91,12 @@ func (f *workFlags) waitHint() string {
 	return "the job stays queued if you press Ctrl-C; --detach skips this wait"
 }
 
-// awaitSubmitted waits as long as --detach and --wait require. hint is as in awaitPlacement.
-func awaitSubmitted(ctx context.Context, c waiter, out io.Writer, id, hint string, f *workFlags) (api.JobView, error) {
+// awaitSubmitted waits as long as --detach and --wait require.
+func awaitSubmitted(ctx context.Context, c waiter, id string, f *workFlags) (api.JobView, error) {
 	if f.detach {
 		return c.WaitJob(ctx, model.JobID(id), 0)
 	}
-	v, err := awaitPlacement(ctx, c, out, id, hint)
+	v, err := awaitPlacement(ctx, c, id)
 	if err != nil || !f.wait || v.Terminal {
 		return v, err
 	}
@@ -161,7 +130,7 @@ func (f *workFlags) startAndWait(
 	if err != nil {
 		return faultCode(wait, err)
 	}
-	return attend(ctx, cmd, c, serialized(s), f, id)
+	return attend(ctx, cmd, c, newConsole(s), f, id)
 }
 
 // timeoutAfterInterrupt bounds the requests that outlast an interrupt. --timeout can be hours.
@@ -171,25 +140,27 @@ func (f *workFlags) timeoutAfterInterrupt() time.Duration {
 
 // attend prints the ID of a new job, and waits for it as the flags require.
 func attend(
-	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, s cmdutil.Streams, f *workFlags, id string,
+	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, s *console, f *workFlags, id string,
 ) (err error) {
 	wait := f.wait || f.follow
-	stop := reportStalls(ctx, c, s, id)
-	defer stop()
+	reporter := statusReporter{out: s, id: id, hint: f.waitHint()}
+	stop := reporter.start(ctx, c)
 	var v api.JobView
 	if f.follow {
 		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
 		printer := &logPrinter{
 			c: c, stdout: s.Out, stderr: cmdutil.Verbatim(s.Err), notices: s.Err,
-			bare: true, merged: s.Merged, waitHint: f.waitHint(),
+			bare: true, merged: s.Merged, quiet: !f.verbose,
 		}
 		v, err = follow(ctx, c, printer, id, selection{})
 	} else {
 		if f.out.Format == cmdutil.FormatTable {
 			_, _ = fmt.Fprintln(s.Out, id)
 		}
-		v, err = awaitSubmitted(ctx, c, s.Err, id, f.waitHint(), f)
+		v, err = awaitSubmitted(ctx, c, id, f)
 	}
+	stop()
+	s.endLine()
 	if err != nil && f.killOnInterrupt && cmd.Context().Err() != nil {
 		return killInterrupted(ctx, c, id, f.timeoutAfterInterrupt())
 	}
@@ -206,6 +177,9 @@ func attend(
 	submittedOnly := !wait && p.placed // the result must not depend on how quickly the command exits
 	if submittedOnly || !p.terminal {
 		return nil
+	}
+	if f.follow || s.hasLiveLine() {
+		defer printLastLine(ctx, c, s.Err, v)
 	}
 	defer f.python.suggestProject(cmd, v.Reason)
 	return jobExit(s.Err, v)

@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -34,6 +35,22 @@ func (stalledCluster) Why(context.Context, string) (api.Why, error) {
 	return api.Why{Waiting: true, Text: "busy"}, nil
 }
 
+func (stalledCluster) ReadLog(context.Context, api.LogRequest, func(api.LogChunk) error) error {
+	return nil
+}
+
+func TestStatusReporter_PlainProgressBecomesRare(t *testing.T) {
+	var out strings.Builder
+	r := statusReporter{out: newConsole(cmdutil.Streams{Err: &out}), id: "driver-1"}
+	for now := firstNotice; now < time.Hour; now += nextNotice {
+		r.showPlain(status{text: fmt.Sprint("\x1b[2J", now)}, now)
+	}
+	got := out.String()
+	if n := strings.Count(got, "\n"); n < 12 || n > 24 || strings.Contains(got, "\x1b") {
+		t.Errorf("got %d lines in an hour, want 12 to 24 without escape sequences: %q", n, got)
+	}
+}
+
 func TestWait_ReportsStalls(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -43,13 +60,14 @@ func TestWait_ReportsStalls(t *testing.T) {
 		"running":      {stalledCluster{running: true}, ""},
 		"election":     {stalledCluster{running: true, leaderless: 100 * time.Millisecond}, ""},
 		"lost quorum":  {stalledCluster{running: true, leaderless: time.Minute}, "no leader: 1 of 3 voters reachable"},
-		"nothing runs": {stalledCluster{}, "hearth: still waiting for app-1: busy\n"},
+		"nothing runs": {stalledCluster{}, "hearth: job app-1: busy\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var out strings.Builder
-				stop := reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
+				reporter := statusReporter{out: newConsole(cmdutil.Streams{Err: &out}), id: "app-1"}
+				stop := reporter.start(t.Context(), tc.cluster)
 				time.Sleep(3 * time.Minute)
 				stop()
 				if got := out.String(); tc.want == "" && got != "" || tc.want != "" && strings.Count(got, tc.want) != 2 {
@@ -67,7 +85,7 @@ type starvedDriver struct {
 }
 
 func (starvedDriver) WaitJob(context.Context, model.JobID, uint64) (api.JobView, error) {
-	return api.JobView{ClusterDriver: &api.DriverView{Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}}, nil
+	return api.JobView{ClusterDriver: &api.DriverView{ID: "driver-1", Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}}, nil
 }
 
 func (c starvedDriver) Why(context.Context, string) (api.Why, error) {
@@ -76,7 +94,7 @@ func (c starvedDriver) Why(context.Context, string) (api.Why, error) {
 
 func TestWait_ReportsDriverWithoutExecutors(t *testing.T) {
 	for executors, want := range []string{"busy", ""} {
-		if got := stall(t.Context(), starvedDriver{executors: executors}, "driver-1"); got != want {
+		if got := statusOf(t.Context(), starvedDriver{executors: executors}, "driver-1").text; got != want {
 			t.Errorf("%d executors: got %q, want %q", executors, got, want)
 		}
 	}

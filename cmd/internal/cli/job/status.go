@@ -1,0 +1,213 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/logline"
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// livePoll is how often the live line of a terminal is updated.
+	livePoll = time.Second
+	// Without a live line, the status is polled after firstNotice, and then every nextNotice.
+	firstNotice = 2 * time.Second
+	nextNotice  = 10 * time.Second
+	// maxProgressPause is the longest time between plain lines about a job that makes progress.
+	maxProgressPause = 5 * time.Minute
+)
+
+// observer is the part of client.Client that finds out what a job is doing.
+type observer interface {
+	waiter
+	logReader
+	Staleness(ctx context.Context) (api.Staleness, error)
+	Status(ctx context.Context) (api.ClusterView, error)
+}
+
+// status is what a job is doing at one moment.
+type status struct {
+	brief string // for the live line, if that differs from text
+	text  string // for a plain line; empty if there is nothing worth printing
+
+	blocked bool // text says why the job makes no progress
+	queued  bool // the job has not been placed yet
+	never   bool // waiting will not help
+}
+
+// statusOf queries the cluster. It blocks for at most nextNotice.
+func statusOf(ctx context.Context, c observer, id string) status {
+	ctx, cancel := context.WithTimeout(ctx, nextNotice)
+	defer cancel()
+	st, err := c.Staleness(ctx)
+	if err != nil {
+		return status{blocked: true, text: "cannot query the cluster: " + err.Error()}
+	}
+	if st.LeaderlessFor >= time.Second.Milliseconds() { // longer than an election
+		if v, err := c.Status(ctx); err == nil {
+			return status{blocked: true, text: fmt.Sprintf("%s has no leader: %s", v.Staleness.Master, v.Quorum())}
+		}
+	}
+	v, err := c.WaitJob(ctx, model.JobID(id), 0)
+	if err != nil || v.Terminal { // the caller's own wait reports both
+		return status{}
+	}
+	p := progressOf(v)
+	if text := p.pythonBuild(); text != "" {
+		return status{blocked: true, text: text}
+	}
+	if waiting, ok := waitStatus(ctx, c, p); ok {
+		return waiting
+	}
+	if text := sparkProgress(ctx, c, p); text != "" {
+		return status{text: text}
+	}
+	if v.Completions > 1 {
+		return status{text: fmt.Sprintf("%d/%d completed, %d running", v.Completed, v.Completions, v.Running)}
+	}
+	return status{brief: "running"}
+}
+
+// waitStatus explains why none of a job's processes runs, or why its driver has none of the executors that it wants.
+// It returns false if neither is the case.
+func waitStatus(ctx context.Context, c waiter, p progress) (status, bool) {
+	running := slices.ContainsFunc(p.executors, func(e api.ExecutorView) bool { return !e.Terminal })
+	if running && !model.IsDriver(model.JobID(p.id)) {
+		return status{}, false
+	}
+	why, err := c.Why(ctx, p.id)
+	hasExecutors := running && why.Live > 0 // Live counts the executors of a running driver's applications
+	waits := why.Waiting && !hasExecutors
+	if p.placed && !waits {
+		return status{}, false
+	}
+	s := status{blocked: true, queued: !p.placed, never: why.Never, text: cmp.Or(why.Text, "not waiting")}
+	if err != nil {
+		s.text = "reason unavailable: " + err.Error()
+	} else if s.never && s.queued {
+		s.text = "it cannot start on this cluster as it is: " + s.text
+	}
+	s.brief = "waiting: " + cmp.Or(why.Summary, s.text)
+	if running {
+		s.brief = "waiting for executors: " + cmp.Or(why.Summary, s.text)
+	}
+	return s, true
+}
+
+// sparkProgress returns the api.LogProgress of a running Spark driver, or "".
+func sparkProgress(ctx context.Context, c logReader, p progress) (line string) {
+	// A user who may not read the logs gets no path, and the masters would audit each denied read.
+	i := slices.IndexFunc(p.executors, func(e api.ExecutorView) bool { return !e.Terminal && e.StdoutPath != "" })
+	if i < 0 || !model.IsDriver(model.JobID(p.id)) {
+		return ""
+	}
+	req := api.LogRequest{Ref: refOf(p.executors[i]), Stream: api.LogProgress}
+	_ = c.ReadLog(ctx, req, func(chunk api.LogChunk) error { // progress is optional
+		line = string(chunk.Data)
+		return nil
+	})
+	return line
+}
+
+// pythonBuild says where a process waits for its Python environment, or returns "".
+func (p progress) pythonBuild() string {
+	for _, e := range p.executors {
+		if e.State == model.ExecutorLaunching && e.PID == 0 && e.Reason == model.PreparingPython {
+			return e.Reason + " on " + e.ShownWorker()
+		}
+	}
+	return ""
+}
+
+// statusReporter shows the status of a job while a command waits for it: in the live line of a terminal, and
+// otherwise in an occasional plain line.
+type statusReporter struct {
+	out  *console
+	id   string
+	hint string // follows the first plain line about a queued job
+	// onlyBlocked omits plain lines about progress, for a command whose output is a log.
+	onlyBlocked bool
+
+	// The durations count from the start of the reporter.
+	unblockedAt  time.Duration // the last poll at which the job was not blocked
+	explained    bool          // a terminal has got the whole reason since then
+	repeats      logline.Repeats
+	lastProgress string
+	progressDue  time.Duration
+}
+
+// start reports in the background. stop removes the live line, and may be called repeatedly.
+func (r *statusReporter) start(ctx context.Context, c observer) (stop func()) {
+	delay, interval, show := firstNotice, nextNotice, r.showPlain
+	if r.out.hasLiveLine() {
+		delay, interval, show = livePoll, livePoll, r.showLive
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		defer r.out.setLive("")
+		for began := time.Now(); retry.Sleep(ctx, delay) == nil; delay = interval {
+			s := statusOf(ctx, c, r.id)
+			if ctx.Err() == nil {
+				show(s, time.Since(began))
+			}
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+// showLive updates the live line. The reason for a wait rarely fits there, so a lasting wait also gets one plain line.
+func (r *statusReporter) showLive(s status, now time.Duration) {
+	line := safetext.Line(cmp.Or(s.brief, s.text))
+	if line != "" {
+		line = fmt.Sprintf("[%s] %s", cmdutil.Span(now.Truncate(time.Second)), line)
+	}
+	r.out.setLive(line)
+	if !s.blocked {
+		r.unblockedAt, r.explained = now, false
+		return
+	}
+	lasts := s.never || now-r.unblockedAt >= nextNotice
+	if lasts && !r.explained {
+		r.explained = true
+		r.print(s, now)
+	}
+}
+
+// showPlain prints a new reason for a wait immediately, and progress ever more rarely as the job gets older.
+func (r *statusReporter) showPlain(s status, now time.Duration) {
+	if s.blocked {
+		if r.repeats.Allow(s.text) {
+			r.lastProgress = ""
+			r.print(s, now)
+		}
+		return
+	}
+	isNew := s.text != "" && s.text != r.lastProgress
+	if isNew && now >= r.progressDue && !r.onlyBlocked && !r.out.isMidLine() {
+		r.lastProgress, r.progressDue = s.text, now+min(now/2, maxProgressPause)
+		r.print(s, now)
+	}
+}
+
+func (r *statusReporter) print(s status, now time.Duration) {
+	subject := "job " + r.id
+	if s.queued {
+		subject += " is WAITING for " + cmdutil.Span(now)
+	}
+	r.out.endLine()
+	_, _ = fmt.Fprintf(r.out.Err, "hearth: %s: %s\n", subject, safetext.Line(s.text))
+	if s.queued && r.hint != "" {
+		_, _ = fmt.Fprintln(r.out.Err, "hearth: "+r.hint)
+		r.hint = ""
+	}
+}
