@@ -71,6 +71,7 @@ vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1
 
 .PHONY: spark-tools
 spark-tools: rig-tools java-tools
+	@$(call need,tmux,tmux)
 	@ls /usr/lib/postgresql/*/bin/initdb /usr/share/java/postgresql.jar >/dev/null 2>&1 || $(call want,PostgreSQL,postgresql libpostgresql-jdbc-java)
 
 spark: build spark-tools ## test with real Spark; deployments need root (SPARK_VERSIONS=list, RUN=regexp)

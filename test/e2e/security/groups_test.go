@@ -5,6 +5,7 @@ package security
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -31,7 +32,7 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	resp, err := clientAs(t, c, c.CreateToken(t, model.RoleSubmitter, "etl")).SubmitJob(t.Context(), model.JobSpec{
 		Name: "job", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		Queue:       "prod",
-		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "while echo line; do sleep 0.1; done"}}},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "echo stage 7 >.hearth-progress; while echo line; do sleep 0.1; done"}}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +41,12 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	e2e.Eventually(t, e2e.SettleWithin, "the driver is placed", func() string {
 		if v := c.Driver(t, id); v.Attempt == 0 {
 			return string(v.State)
+		}
+		return ""
+	})
+	e2e.Eventually(t, e2e.SettleWithin, "a reader of the logs sees the progress", func() string {
+		if out := c.As(t, bob, "job", "show", id).WantCode(t, 0).Stdout; !regexp.MustCompile(`progress +stage 7`).MatchString(out) {
+			return out
 		}
 		return ""
 	})
@@ -56,6 +63,10 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	})
 	if !errors.Is(err, model.ErrRejected) {
 		t.Errorf("follow after the removal: got %v, want ErrRejected", err)
+	}
+	req.Stream = api.LogProgress
+	if err := clientAs(t, c, bob).ReadLog(ctx, req, func(api.LogChunk) error { return nil }); !errors.Is(err, model.ErrRejected) {
+		t.Errorf("progress after the removal: got %v, want ErrRejected", err)
 	}
 
 	operator("group add oncall bob")

@@ -166,6 +166,7 @@ func TestWeb_Browser(t *testing.T) {
 	painted(t, b, "memory", "band0")
 	shots(t, b, "queues")
 	showFailedDriver(t, c, b, site)
+	showProgress(t, c, b, site)
 	for name, path := range map[string]string{"usage": "/usage", "usage-jobs": "/usage?by=job", "secrets": "/secrets", "users": "/users"} {
 		b.Open(t, site+path, "table.rows")
 		shots(t, b, name)
@@ -333,6 +334,18 @@ func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site str
 	b.Press(t, "/search", ".hits mark")
 	shots(t, b, "search")
 	b.Follow(t, ".hits a", "mark#line")
+}
+
+// showProgress checks that the page of a running driver shows its progress, as text.
+func showProgress(t *testing.T, c *e2e.Cluster, b *browser.Browser, site string) {
+	t.Helper()
+	const text = `document.querySelector('[data-live="progress"]').textContent`
+	id := strings.TrimSpace(c.Run(t, "submit", "--deploy-mode", "cluster", "--memory", "64m", "--",
+		"sh", "-c", "echo '<b>stage 7' >.hearth-progress; sleep 600").WantCode(t, 0).Stdout)
+	b.Open(t, site+"/jobs/"+id, "[data-source]")
+	b.Until(t, "the page shows the progress", text+` === "Progress: <b>stage 7"`)
+	c.Run(t, "kill", id).WantCode(t, 0)
+	b.Until(t, "the progress ends with the job", text+` === ""`)
 }
 
 // submitShell starts a service whose executors run a shell script.
