@@ -95,5 +95,7 @@ proto-image: $(TOOLS)/buf ## update the protobuf baseline (BREAK=1 allows breaki
 	@if [ -e proto/image.binpb ] && [ -z "$(BREAK)" ]; then $(BUF) breaking --against proto/image.binpb; fi
 	$(BUF) build --exclude-source-info -o proto/image.binpb
 
-record-demo: build ## record the README's terminal demo; needs Python
-	tools/record-demo.sh docs/images/demo.svg
+record-demo: build install-spark ## record the README's terminals; needs Python
+	SPARK_HOME= tools/record-demo.sh docs/images/demo.svg 120x24 'hearth demo'
+	SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark \
+		tools/record-demo.sh docs/images/follow.svg 80x15 'hearth spark submit --follow examples/spark/sales.py'
