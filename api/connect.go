@@ -1,9 +1,6 @@
 package api
 
-import (
-	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
-)
+import "github.com/hearthd/hearth/model"
 
 // StartConnectServerRequest starts the caller's Spark Connect server. The zero value keeps a server that
 // is already there.
@@ -31,12 +28,12 @@ type ConnectServersView struct {
 type ConnectServerView struct {
 	User string `json:"user"`
 	Own  bool   `json:"own"` // it is the caller's
-	// Driver and the fields up to Properties describe the server's driver. They are empty without one.
-	Driver      model.JobID       `json:"driver"`
-	State       driverstate.State `json:"state"`
-	Queue       string            `json:"queue"`
-	SubmittedAt string            `json:"submitted_at"`
-	Wait        *WaitView         `json:"wait,omitempty"` // as in JobView
+	// Job and the fields up to Properties describe the server's job. They are empty without one.
+	Job         model.JobID    `json:"job"`
+	State       model.JobState `json:"state"`
+	Queue       string         `json:"queue"`
+	SubmittedAt string         `json:"submitted_at"`
+	Wait        *WaitView      `json:"wait,omitempty"` // as in JobView
 	// Properties are the user's saved ones, as sorted and redacted NAME=VALUE, or Hidden.
 	Properties []string `json:"properties"`
 }

@@ -59,14 +59,9 @@ func (v JobView) Row() JobView {
 		job := *v.Batch
 		job.FailedIndexes, v.Batch = nil, &job
 	}
-	if v.ClusterDriver != nil {
-		v.ClusterDriver = new(v.ClusterDriver.Row())
+	if v.Driver != nil {
+		driver := *v.Driver
+		driver.Command, v.Driver = nil, &driver
 	}
-	return v
-}
-
-// Row is like JobView.Row.
-func (v DriverView) Row() DriverView {
-	v.Require, v.Command = nil, nil
 	return v
 }

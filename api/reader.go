@@ -58,10 +58,12 @@ func RecordOwnership(rec *model.HistoryRecord) Ownership {
 }
 
 // Ownership is OwnershipOf for the view.
-func (v JobView) Ownership() Ownership { return Ownership{v.User, v.Driver, v.Queue} }
-
-// Ownership is OwnershipOf for the view.
-func (v DriverView) Ownership() Ownership { return Ownership{v.User, v.ID, v.Queue} }
+func (v JobView) Ownership() Ownership {
+	if v.Driver != nil {
+		return Ownership{v.User, v.ID, v.Queue}
+	}
+	return Ownership{v.User, v.Parent, v.Queue}
+}
 
 // Sees reports whether r may see the logs, reasons, command line and Spark UI of a job.
 func (r Reader) Sees(job Ownership) bool {
@@ -125,29 +127,22 @@ func (r Reader) Reason(job Ownership, reason string) string {
 	return Hidden
 }
 
-// Job returns v without what r may not see. It does not modify v's executors. v.Wait must have been built for r,
+// Job returns v without what r may not see. It modifies nothing that v points to. v.Wait must have been built for r,
 // because its text may quote a reason.
 func (r Reader) Job(v JobView) JobView {
 	job := v.Ownership()
-	v.Reason, v.Executors = r.Reason(job, v.Reason), r.executors(job, v.Executors)
-	if !r.Sees(job) {
-		v.UIURL, v.HistoryURL = "", ""
-		if v.ClusterDriver != nil {
-			v.ClusterDriver = new(r.Driver(*v.ClusterDriver))
-		}
+	if r.Sees(job) {
+		return v
 	}
-	return v
-}
-
-// Driver returns v without what r may not see. It does not modify v's attempts.
-func (r Reader) Driver(v DriverView) DriverView {
-	job := v.Ownership()
-	v.Reason, v.Attempts = r.Reason(job, v.Reason), r.executors(job, v.Attempts)
-	if !r.Sees(job) {
-		v.MainClass, v.HistoryURL = Hidden, ""
-		if len(v.Command) > 0 {
-			v.Command = []string{Hidden}
+	v.Reason, v.UIURL, v.HistoryURL = r.Reason(job, v.Reason), "", ""
+	v.Attempts, v.Executors = r.executors(job, v.Attempts), r.executors(job, v.Executors)
+	if v.Driver != nil {
+		driver := *v.Driver
+		driver.MainClass = Hidden
+		if len(driver.Command) > 0 {
+			driver.Command = []string{Hidden}
 		}
+		v.Driver = &driver
 	}
 	return v
 }
@@ -161,9 +156,6 @@ func (r Reader) Executor(job Ownership, v ExecutorView) ExecutorView {
 }
 
 func (r Reader) executors(job Ownership, list []ExecutorView) []ExecutorView {
-	if len(list) == 0 || r.Sees(job) {
-		return list
-	}
 	list = slices.Clone(list)
 	for i := range list {
 		list[i] = r.Executor(job, list[i])

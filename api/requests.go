@@ -171,7 +171,7 @@ type JobRequest struct {
 	// have. If none is active, the name means the latest job. Set it to choose a job to kill.
 	Unique bool
 	// RecordOnly describes one driver or one application, and ID cannot be a name. The view of a driver has its
-	// process and attempts in JobView.ClusterDriver, but nothing about executors, and no view has JobView.Wait. That
+	// process and its attempts, but nothing about executors, and no view has JobView.Wait. That
 	// makes it cheap enough for polling.
 	RecordOnly bool
 }

@@ -105,15 +105,16 @@ const MaxListedRuns = 10
 
 // ScheduleView is one schedule. Due times are RFC 3339 with the offset of TimeZone.
 type ScheduleView struct {
-	Version  int        `json:"version"`
-	Name     string     `json:"name"`
-	User     string     `json:"user"`
-	Queue    string     `json:"queue"`
-	Kind     model.Kind `json:"kind"`
-	Cron     string     `json:"cron"`
-	TimeZone string     `json:"time_zone"`
-	Paused   bool       `json:"paused"`
-	Notify   string     `json:"notify"`
+	Version    int        `json:"version"`
+	Name       string     `json:"name"`
+	User       string     `json:"user"`
+	Queue      string     `json:"queue"`
+	Kind       model.Kind `json:"kind"` // see KindOf
+	DeployMode DeployMode `json:"deploy_mode"`
+	Cron       string     `json:"cron"`
+	TimeZone   string     `json:"time_zone"`
+	Paused     bool       `json:"paused"`
+	Notify     string     `json:"notify"`
 	// Next holds the next three due times. It is empty while the schedule is paused.
 	Next          []string `json:"next"`
 	SubmittedAt   string   `json:"submitted_at"`

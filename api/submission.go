@@ -11,11 +11,12 @@ import (
 // SubmissionView is what was submitted for a job or a schedule. It is only for readers that pass Reader.Owns. Values
 // that look like passwords are masked; see model.Redact. Its slices and maps are never nil.
 type SubmissionView struct {
-	Version int        `json:"version"`
-	Kind    model.Kind `json:"kind"`
-	Name    string     `json:"name"`
-	User    string     `json:"user"`
-	Queue   string     `json:"queue"`
+	Version    int        `json:"version"`
+	Kind       model.Kind `json:"kind"` // see KindOf
+	DeployMode DeployMode `json:"deploy_mode"`
+	Name       string     `json:"name"`
+	User       string     `json:"user"`
+	Queue      string     `json:"queue"`
 	ProcessView
 
 	Command         []string          `json:"command"`
@@ -35,9 +36,7 @@ type SubmissionView struct {
 	Resources     map[string]int `json:"resources"`
 	EnforceMemory bool           `json:"enforce_memory"`
 
-	// These apply to a driver.
-	Spark     bool `json:"spark"`
-	Supervise bool `json:"supervise"`
+	Supervise bool `json:"supervise"` // in cluster mode
 
 	// These apply to a batch job or a service; see model.JobSpec.
 	Executors    int               `json:"executors"`
@@ -58,7 +57,7 @@ type SubmittedFile struct {
 // SubmissionViewOf describes a valid submission. The result may share maps with s.
 func SubmissionViewOf(s model.JobSpec) SubmissionView {
 	v := SubmissionView{
-		Version: ViewVersion, Kind: s.Kind, Name: s.Name, User: s.User, Queue: s.QueueName(),
+		Version: ViewVersion, Name: s.Name, User: s.User, Queue: s.QueueName(),
 		ProcessView: ProcessViewOf(&s),
 
 		Command: model.Redact(s.Command.Argv), Env: model.Redact(s.Command.Env), Dir: s.Command.Dir,
@@ -66,11 +65,12 @@ func SubmissionViewOf(s model.JobSpec) SubmissionView {
 		SparkProperties: redactedProperties(s.SparkProperties), PythonLock: s.PythonLock,
 
 		Cores: s.Profile.Cores, MemoryMiB: s.Profile.HeapMiB(), Resources: map[string]int{},
-		EnforceMemory: s.EnforceMemory, Spark: s.SparkSubmit, Supervise: s.Supervise,
+		EnforceMemory: s.EnforceMemory, Supervise: s.Supervise,
 
 		Executors: s.Executors, Completions: s.Completions,
 		MinExecutors: s.MinExecutors, CoresMax: s.CoresMax, Prefer: nonNil(s.Prefer),
 	}
+	v.Kind, v.DeployMode = KindOf(&s)
 	if s.Python != nil {
 		v.Requirements, v.PythonVersion = s.Python.Requirements, s.Python.Version
 	}

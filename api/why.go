@@ -5,14 +5,15 @@ import "github.com/hearthd/hearth/model"
 // Why explains why a job is waiting or has failed, most important reason first. It is
 // computed on demand from the responding master's state and never stored.
 type Why struct {
-	Version   int       `json:"version"`
-	Staleness Staleness `json:"staleness"`
-	ID        string    `json:"id"`
-	Kind      WhyKind   `json:"kind"`
-	Name      string    `json:"name"`
-	User      string    `json:"user"`
-	Queue     string    `json:"queue"`
-	State     string    `json:"state"`
+	Version    int        `json:"version"`
+	Staleness  Staleness  `json:"staleness"`
+	ID         string     `json:"id"`
+	Kind       model.Kind `json:"kind"` // see KindOf
+	DeployMode DeployMode `json:"deploy_mode"`
+	Name       string     `json:"name"`
+	User       string     `json:"user"`
+	Queue      string     `json:"queue"`
+	State      string     `json:"state"`
 	// Waiting is set if there is unmet demand. An application that asks for the whole cluster waits
 	// only for its first executor. A running driver waits while one of its applications does.
 	Waiting bool `json:"waiting"`
@@ -49,15 +50,6 @@ func (w Why) Wait() *WaitView {
 	}
 	return wait
 }
-
-// WhyKind is the type of object being explained.
-type WhyKind string
-
-// Object types.
-const (
-	WhyApp    WhyKind = "app"
-	WhyDriver WhyKind = "driver"
-)
 
 // WhyReason is one reason for waiting. Fields that do not apply to Code are zero.
 type WhyReason struct {

@@ -147,6 +147,16 @@ func (v *View) HasSubmission(id model.JobID) bool {
 	return kept && !v.RemovedSince(rec.Principal, id)
 }
 
+// RecordedSubmission returns the submission that the history keeps for a job, or nil.
+func (v *View) RecordedSubmission(id model.JobID) model.EncodedSubmission {
+	if rec, ok := v.HistoryRecord(id); ok {
+		if holder, kept := v.s.submissions.tree.get(rec.SubmissionDigest); kept {
+			return holder.Submission
+		}
+	}
+	return nil
+}
+
 // checkSubmissions verifies the digests, and the indexes against a full scan.
 func (c *checker) checkSubmissions() {
 	holders := 0

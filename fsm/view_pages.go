@@ -4,7 +4,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"sort"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -109,17 +108,4 @@ func (v *View) expiredRecords(from string) map[string]*model.HistoryRecord {
 	v.EndedApps(add)
 	v.EndedDrivers(add)
 	return records
-}
-
-// QueuePosition returns the 1-based place of a driver in QueuedDrivers, or 0 if it is not queued. It takes
-// O(log² n).
-func (v *View) QueuePosition(d *model.Job) int {
-	if !d.Queued() {
-		return 0
-	}
-	own := string(jobKey(d))
-	return sort.Search(v.s.queued.n, func(i int) bool {
-		key, _, _ := v.s.queued.tree.m.untyped().GetAt(i)
-		return key > own
-	})
 }

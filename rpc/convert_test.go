@@ -131,7 +131,6 @@ func TestConvert_RoundTrip(t *testing.T) {
 	for name, run := range map[string]func(*testing.T){
 		"start Connect server":   roundTrip(convert.StartConnectServerRequestToProto, convert.StartConnectServerRequestFromProto),
 		"Connect servers":        roundTrip(convert.ConnectServersViewToProto, convert.ConnectServersViewFromProto),
-		"driver view":            roundTrip(convert.DriverViewToProto, convert.DriverViewFromProto),
 		"job spec":               roundTrip(convert.JobSpecToProto, convert.JobSpecFromProto),
 		"cluster identity":       roundTrip(convert.ClusterIdentityToProto, convert.ClusterIdentityFromProto),
 		"log request":            roundTrip(convert.LogRequestToProto, convert.LogRequestFromProto),
@@ -265,7 +264,7 @@ func TestConvert_ViewCollectionsAreNotNil(t *testing.T) {
 		worker.Labels, worker.Resources, worker.ResourcesAllocated,
 		app.Require, app.Prefer, app.Executors[0].Resources,
 		reason.Holders, reason.WorkerIDs,
-		convert.DriverViewFromProto(convert.DriverViewToProto(api.DriverView{})).Resources,
+		convert.JobViewFromProto(convert.JobViewToProto(api.JobView{Driver: &api.DriverProcess{}})).Driver.Resources,
 		convert.WhyFromProto(convert.WhyToProto(api.Why{})).Reasons,
 		convert.JobsResponseFromProto(convert.JobsResponseToProto(api.JobsResponse{})).Jobs,
 	} {

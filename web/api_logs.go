@@ -118,8 +118,8 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 // record is like Source.AppRecord, but presents the attempts of a driver as its executors.
 func (h *Handler) record(who api.Reader, id string) (api.JobView, error) {
 	job, err := h.cfg.Source.AppRecord(who, model.JobID(id))
-	if job.ClusterDriver != nil {
-		job.Executors = job.ClusterDriver.Attempts
+	if job.Driver != nil {
+		job.Executors = job.Attempts
 	}
 	return job, err
 }

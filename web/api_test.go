@@ -51,7 +51,7 @@ func TestAPI_JobInClusterModeHasItsAttempts(t *testing.T) {
 	if err := json.Unmarshal([]byte(get(t, handlerOf(fakeWithDrivers()), "/v1/jobs/"+nightly)), &one); err != nil {
 		t.Fatal(err)
 	}
-	if d := one.Job.ClusterDriver; d == nil || d.Attempt != 2 || len(d.Attempts) != 2 {
+	if d := one.Job; d.Driver == nil || d.Attempt != 2 || len(d.Attempts) != 2 {
 		t.Errorf("got %+v, want attempt 2 of 2", d)
 	}
 }

@@ -178,7 +178,7 @@ func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
 		"GET /v1/jobs/" + fresh, "POST /v1/jobs/" + fresh + "/kill", "GET /v1/jobs/" + driver, "POST /v1/jobs/" + driver + "/kill",
 	} {
 		s := newFake()
-		s.behindDrivers = []api.DriverView{fakeDriver(9, "fresh", driverstate.Submitted, 0, "", "")}
+		s.behindDrivers = []api.JobView{fakeDriver(9, "fresh", driverstate.Submitted, 0, "", "")}
 		s.behind = []api.JobView{fakeApp(9, "fresh", model.JobWaiting, "", "")}
 		method, path, _ := strings.Cut(target, " ")
 		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {

@@ -3,7 +3,6 @@ package web
 import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const (
@@ -16,10 +15,10 @@ const (
 func fakeWithDrivers() *fakeSource {
 	s := newFake()
 	s.mergeLists = true
-	s.snap.Cluster.Jobs[0].Driver, s.snap.Cluster.Jobs[0].Kind = nightly, model.KindTasks
-	s.snap.Ended[0].Driver, s.snap.Ended[0].Kind = nightly, model.KindTasks
+	s.snap.Cluster.Jobs[0].Parent, s.snap.Cluster.Jobs[0].Kind = nightly, model.KindTasks
+	s.snap.Ended[0].Parent, s.snap.Ended[0].Kind = nightly, model.KindTasks
 	why := fakeWhy(patient, "patient", true)
-	why.Kind, why.State = api.WhyDriver, string(driverstate.Submitted)
+	why.DeployMode = api.DeployCluster
 	s.waiting = []api.Why{why}
 	return s
 }

@@ -35,7 +35,7 @@ type fakeSource struct {
 	usageAsked    api.UsageRequest
 	onWorker      []api.ExecutorView // overrides the result of OnWorker
 	behind        []api.JobView      // applications that CatchUp adds
-	behindDrivers []api.DriverView
+	behindDrivers []api.JobView
 	mu            sync.Mutex
 	snap          Snapshot
 	err           error
@@ -78,11 +78,11 @@ func newFake() *fakeSource {
 			},
 			Alarms: []api.AlarmView{{Kind: api.AlarmMasterStuck, Subject: "master-cccccccccccc", Since: at(time.Minute), Text: "its log does not advance"}},
 		},
-		Drivers: []api.DriverView{
+		Drivers: []api.JobView{
 			fakeDriver(1, "nightly", driverstate.Running, 2, at(20*time.Minute), ""),
 			fakeDriver(2, "patient", driverstate.Submitted, 0, at(75*time.Second), ""),
 		},
-		EndedDrivers: []api.DriverView{fakeDriver(0, "yesterday", driverstate.Error, 1, at(2*time.Hour), at(time.Hour))},
+		EndedDrivers: []api.JobView{fakeDriver(0, "yesterday", driverstate.Error, 1, at(2*time.Hour), at(time.Hour))},
 		Ended:        []api.JobView{fakeApp(0, "done", model.JobFailed, at(time.Hour), at(59*time.Minute))},
 		Executors:    map[model.ExecutorState]int{model.ExecutorRunning: 2, model.ExecutorLaunching: 1, model.ExecutorKilling: 1},
 		Causes:       map[model.Cause]int{model.CauseApp: 3, model.CauseClean: 2},
@@ -126,45 +126,40 @@ func fakeApp(n int, name string, state model.JobState, submitted, ended string) 
 	}
 }
 
-func fakeDriver(n int, name string, state driverstate.State, attempt int, submitted, ended string) api.DriverView {
-	d := api.DriverView{
-		Version: api.ViewVersion, ID: model.JobID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
-		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Attempt: attempt, Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1},
-		Supervise: n != 2, Command: []string{"/opt/nightly", "--day", "7"}, MainClass: "/opt/nightly",
-		SubmittedAt: submitted, EndedAt: ended, Apps: []model.JobID{},
-		ProcessView: api.ProcessView{Disconnect: "keep"},
+func fakeDriver(n int, name string, state driverstate.State, attempt int, submitted, ended string) api.JobView {
+	shown := cmp.Or(map[driverstate.State]model.JobState{
+		driverstate.Submitted: model.JobWaiting, driverstate.Relaunching: model.JobWaiting,
+		driverstate.Killing: model.JobRunning, driverstate.Error: model.JobFailed,
+	}[state], model.JobState(state))
+	d := api.JobView{
+		Version: api.ViewVersion, ID: model.JobID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada",
+		Kind: model.KindSpark, DeployMode: api.DeployCluster, Killing: state == driverstate.Killing, Errored: state == driverstate.Error,
+		State: shown, Active: !shown.Terminal(), Terminal: shown.Terminal(), Attempt: attempt, Supervise: n != 2, SubmittedAt: submitted, EndedAt: ended,
+		JobSpecView: api.JobSpecView{Queue: "batch", ProcessView: api.ProcessView{Disconnect: "keep"}},
+		Driver: &api.DriverProcess{
+			Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}, Command: []string{"/opt/nightly", "--day", "7"}, MainClass: "/opt/nightly",
+		},
 	}
 	if attempt > 0 {
-		d.Worker, d.StartedAt = "worker-1111111111", submitted
-	}
-	if state.Queued() {
-		d.QueuePosition = 1
+		d.Driver.Worker, d.StartedAt = "worker-1111111111", submitted
 	}
 	return d
 }
 
 // merged returns the job of a driver, with its attempts and the executors of the applications that name it.
-func (s *fakeSource) merged(d api.DriverView) api.JobView {
-	state := cmp.Or(map[driverstate.State]model.JobState{
-		driverstate.Submitted: model.JobWaiting, driverstate.Relaunching: model.JobWaiting,
-		driverstate.Killing: model.JobRunning, driverstate.Error: model.JobFailed,
-	}[d.State], model.JobState(d.State))
-	job := api.JobView{
-		ID: d.ID, Name: d.Name, User: d.User, Kind: model.KindDriver, State: state, Active: d.Active, Terminal: d.Terminal,
-		Reason: d.Reason, SubmittedAt: d.SubmittedAt, StartedAt: d.StartedAt, EndedAt: d.EndedAt, HistoryURL: d.HistoryURL,
-		Footprint: d.Footprint, CoreMs: d.CoreMs, Used: d.Used, ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: d.Queue, Driver: d.ID},
-	}
+func (s *fakeSource) merged(d api.JobView) api.JobView {
+	job := d
 	if d.Terminal && d.StartedAt != "" {
 		job.ElapsedMs = milli(d.EndedAt) - milli(d.StartedAt)
 	}
 	if d.Attempts == nil && d.Attempt > 0 {
-		d.Attempts = s.executors(d.ID)[:d.Attempt]
-		job.Allocated = api.AmountView{Cores: d.Cores, MemoryMiB: d.MemoryMiB}
+		job.Attempts = s.executors(d.ID)[:d.Attempt]
+		job.Allocated = api.AmountView{Cores: d.Driver.Cores, MemoryMiB: d.Driver.MemoryMiB}
 	}
-	d.Apps = []model.JobID{}
+	job.Apps = nil
 	for _, a := range slices.Concat(s.snap.Ended, s.snap.Cluster.Jobs) {
-		if a.Driver == d.ID && a.ClusterDriver == nil {
-			d.Apps, job.AppName, job.UIURL = append(d.Apps, a.ID), a.Name, a.UIURL
+		if a.Parent == d.ID && a.Driver == nil {
+			job.Apps, job.AppName, job.UIURL = append(job.Apps, a.ID), a.Name, a.UIURL
 			job.Executors = append(job.Executors, s.executors(a.ID)...)
 		}
 	}
@@ -185,7 +180,7 @@ func (s *fakeSource) Snapshot() (Snapshot, error) {
 	s.takes++
 	snap := s.snap
 	records := func(jobs []api.JobView) []api.JobView {
-		return slices.DeleteFunc(slices.Clone(jobs), func(a api.JobView) bool { return a.ClusterDriver != nil })
+		return slices.DeleteFunc(slices.Clone(jobs), func(a api.JobView) bool { return a.Driver != nil })
 	}
 	snap.AppRecords, snap.EndedAppRecords = records(snap.Cluster.Jobs), records(snap.Ended)
 	if s.mergeLists {
@@ -194,8 +189,8 @@ func (s *fakeSource) Snapshot() (Snapshot, error) {
 	return snap, s.err
 }
 
-func (s *fakeSource) jobs(apps []api.JobView, drivers []api.DriverView) []api.JobView {
-	jobs := slices.DeleteFunc(slices.Clone(apps), func(a api.JobView) bool { return a.Driver != "" })
+func (s *fakeSource) jobs(apps []api.JobView, drivers []api.JobView) []api.JobView {
+	jobs := slices.DeleteFunc(slices.Clone(apps), func(a api.JobView) bool { return a.Parent != "" })
 	for _, d := range drivers {
 		jobs = append(jobs, s.merged(d))
 	}
@@ -219,7 +214,7 @@ func (s *fakeSource) App(who api.Reader, id string) (api.JobView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range slices.Concat(s.snap.Drivers, s.snap.EndedDrivers) {
-		if d.ID == a.Driver && a.ClusterDriver == nil {
+		if d.ID == a.Parent && a.Driver == nil {
 			return s.withWait(who, who.Job(s.merged(d))), nil
 		}
 	}
@@ -435,7 +430,7 @@ func lacks(t *testing.T, page string, texts ...string) {
 
 func fakeWhy(id, name string, never bool) api.Why {
 	return api.Why{
-		Version: api.ViewVersion, ID: id, Kind: api.WhyApp, Name: name, User: "ada", Queue: "batch", State: string(model.JobWaiting), Waiting: true, Never: never,
+		Version: api.ViewVersion, ID: id, Kind: model.KindService, Name: name, User: "ada", Queue: "batch", State: string(model.JobWaiting), Waiting: true, Never: never,
 		Text: "needs 16 GiB per executor; the largest worker offers 8 GiB", Wanted: 4, AgeMs: 75_000,
 		Reasons: []api.WhyReason{{
 			Code: api.WhyNeverFits, Text: "needs 16 GiB per executor; the largest worker offers 8 GiB", Never: never, Resource: api.ResourceMemory,

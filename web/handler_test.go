@@ -112,8 +112,8 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	}
 	for i := range s.snap.Drivers {
 		d := &s.snap.Drivers[i]
-		d.Name, d.User, d.Reason, d.Command = hostile, hostile, hostile, []string{hostile}
-		d.Resources = map[string]int{hostile: 1}
+		d.Name, d.User, d.Reason, d.Driver.Command = hostile, hostile, hostile, []string{hostile}
+		d.Driver.Resources = map[string]int{hostile: 1}
 	}
 	for i := range s.snap.Cluster.Workers {
 		w := &s.snap.Cluster.Workers[i]

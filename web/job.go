@@ -98,7 +98,7 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 	q := readQuery(r, "attempts")
 	q.path = jobPath(string(job.ID)) // the request may have used a name, or Spark's path
 	b.Executors = executorPage(executors, q)
-	if job.ClusterDriver != nil {
+	if job.Driver != nil {
 		b.addDriver(readerOf(r), s, q.values.Has("attempts"))
 	}
 	return b, nil
@@ -127,7 +127,10 @@ func (b jobBody) rerunQuestion(s *Snapshot) string {
 
 // addDriver adds the attempts and the applications of a cluster-mode driver.
 func (b *jobBody) addDriver(who api.Reader, s *Snapshot, allAttempts bool) {
-	d := *b.App.ClusterDriver
+	d := &b.App
+	shown := b.App
+	shown.Apps = d.Apps[max(0, len(d.Apps)-jobPageRows):] // a supervised driver can have thousands
+	b.Fields = fieldsOf(shown)
 	attempts, rows := newestFirst(d.Attempts), jobPageRows
 	if len(attempts) > 0 {
 		attempts[0].Reason = unlessRepeated(attempts[0].Reason, b.App.Reason)
@@ -138,7 +141,7 @@ func (b *jobBody) addDriver(who api.Reader, s *Snapshot, allAttempts bool) {
 	b.Attempts = executorPage(attempts, query{Page: 1, Rows: rows})
 	for _, records := range [][]api.JobView{newestFirst(s.AppRecords), s.EndedAppRecords} {
 		for i := 0; i < len(records) && len(b.Apps) < jobPageRows; i++ {
-			if a := records[i]; a.Kind.MergedInto(a.Driver) == d.ID {
+			if a := records[i]; a.Kind.MergedInto(a.Parent) == d.ID {
 				a = who.Job(a)
 				a.Reason = unlessRepeated(a.Reason, b.App.Reason)
 				b.Apps = append(b.Apps, a)
@@ -148,13 +151,6 @@ func (b *jobBody) addDriver(who api.Reader, s *Snapshot, allAttempts bool) {
 	b.OlderApps = max(0, len(d.Apps)-len(b.Apps))
 	if len(d.Apps) > 1 || d.Attempt > 1 {
 		b.Origins = originsOf(b.App)
-	}
-	// The lists in this field have tables of their own.
-	d.Attempts, d.Apps = nil, d.Apps[max(0, len(d.Apps)-jobPageRows):]
-	for i := range b.Fields {
-		if b.Fields[i].Name == "cluster_driver" {
-			b.Fields[i].Value = fieldText(d)
-		}
 	}
 }
 
@@ -168,19 +164,23 @@ func originsOf(job api.JobView) map[model.JobID]string {
 		}
 		origins[e.Job] = string(e.Job)
 		placedBefore := func(attempt api.ExecutorView) bool { return attempt.PlacedAt <= e.PlacedAt }
-		if attempt, ok := lastWhere(attemptsOf(job), placedBefore); ok && job.ClusterDriver.Attempt > 1 {
+		if attempt, ok := lastWhere(job.Attempts, placedBefore); ok && job.Attempt > 1 {
 			origins[e.Job] = fmt.Sprintf("attempt %d, %s", attempt.ID, e.Job)
 		}
 	}
 	return origins
 }
 
-// Kind says what kind of job this is.
+// Kind says what the job runs, and where its driver runs.
 func (b jobBody) Kind() string {
-	return map[model.Kind]string{
+	kind := map[model.Kind]string{
 		model.KindBatch: "Batch job", model.KindService: "Service", model.KindTasks: "Task application",
-		model.KindSpark: "Spark application in client mode", model.KindDriver: "Job in cluster mode",
+		model.KindSpark: "Spark job",
 	}[b.App.Kind]
+	if b.App.DeployMode == "" {
+		return kind
+	}
+	return fmt.Sprintf("%s in %s mode", kind, b.App.DeployMode)
 }
 
 // Crash describes the failures of a job that keeps crashing. It is nil for any other job.
@@ -208,7 +208,7 @@ func (b jobBody) IsArray() bool { return b.App.Batch != nil && b.App.Completions
 
 // HasExecutors is false for a cluster-mode driver that has registered no application.
 func (b jobBody) HasExecutors() bool {
-	return b.App.ClusterDriver == nil || len(b.App.ClusterDriver.Apps) > 0
+	return b.App.Driver == nil || len(b.App.Apps) > 0
 }
 
 // Filterable reports whether the executors need a filter.
@@ -237,10 +237,10 @@ func (b jobBody) Unmeasured() string {
 
 // latestApp returns the ID of the application whose Spark UI stands for a job, or "" if it has had none.
 func latestApp(job api.JobView) model.JobID {
-	if job.ClusterDriver == nil {
+	if job.Driver == nil {
 		return job.ID
 	}
-	apps := job.ClusterDriver.Apps
+	apps := job.Apps
 	if len(apps) == 0 {
 		return ""
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func TestJobsPage_OneRowForEachJob(t *testing.T) {
@@ -53,7 +52,7 @@ func TestJobPage_ShowsReasonOnce(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	d := &s.snap.EndedDrivers[0]
-	d.State, d.Reason = driverstate.Failed, "exit 3 on alpha"
+	d.State, d.Reason = model.JobFailed, "exit 3 on alpha"
 	page := get(t, handlerOf(s), endedDriver)
 	wants(t, page, `"reason">exit 3 on alpha<`)
 	lacks(t, page, `"note">exit 3`)
@@ -157,8 +156,8 @@ func TestLogTail_ChoosesProcess(t *testing.T) {
 		"between restarts": {api.JobView{Executors: ended}, "executor 1"},
 		"recovered":        {api.JobView{Executors: ended, State: model.JobFinished, Terminal: true}, "executor 2"},
 		"not launched":     {api.JobView{Executors: running[3:]}, ""},
-		"driver":           {api.JobView{Executors: running, ClusterDriver: &api.DriverView{Attempt: 1, Attempts: running[1:2]}}, "the driver"},
-		"relaunching":      {api.JobView{ClusterDriver: &api.DriverView{Attempt: 3, Attempts: running}}, "the driver's attempt 2"},
+		"driver":           {api.JobView{Executors: running, Driver: &api.DriverProcess{}, Attempt: 1, Attempts: running[1:2]}, "the driver"},
+		"relaunching":      {api.JobView{Driver: &api.DriverProcess{}, Attempt: 3, Attempts: running}, "the driver's attempt 2"},
 	} {
 		tail, ok := logTailOf(tc.job)
 		if !ok {

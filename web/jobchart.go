@@ -67,7 +67,7 @@ func (h *Handler) jobChart(job api.JobView, s *Snapshot) jobChart {
 
 // whyNoChart explains why a job has no measurements.
 func whyNoChart(job api.JobView, end time.Time) string {
-	started := job.StartedAt != "" || len(processesOf(job)) > 0
+	started := job.StartedAt != "" || len(job.Processes()) > 0
 	ran := end.Sub(timeOr(cmp.Or(job.StartedAt, job.SubmittedAt), end))
 	interval := span(wire.StatsInterval)
 	switch {
@@ -105,7 +105,7 @@ func marksOf(job api.JobView, end time.Time) []mark {
 		process *api.ExecutorView
 	}
 	var events []event
-	processes := processesOf(job)
+	processes := job.Processes()
 	for i := range processes {
 		if e := &processes[i]; e.Terminal && markKind(e.Cause) != "" {
 			events = append(events, event{timeOr(e.EndedAt, end), e})

@@ -95,7 +95,7 @@ func TestJobChart_MarksFailuresAndPreemptions(t *testing.T) {
 			exitedAt("app-2", 1, 500, model.CauseStart, strings.Repeat("é", 999)),
 			exitedAt("app-2", 2, 600, model.CauseClean, ""),
 		},
-		ClusterDriver: &api.DriverView{Attempts: []api.ExecutorView{exitedAt("driver-1", 1, 300, model.CauseApp, "")}},
+		Driver: &api.DriverProcess{}, Attempts: []api.ExecutorView{exitedAt("driver-1", 1, 300, model.CauseApp, "")},
 	}
 	want := []mark{
 		{100, markFailure, "executor 0 of app-1 failed on alpha: killed by the kernel at its memory limit", 1},

@@ -142,13 +142,13 @@ func (h *Handler) processesToSearch(
 		found, count := launchedProcesses(id, recorded, first, ever)
 		list, total = append(list, found...), total+count
 	}
-	if d := job.ClusterDriver; d == nil {
+	if job.Driver == nil {
 		add(job.ID, job.Executors, 0, executorsEver(job))
 	} else {
-		add(d.ID, d.Attempts, 1, len(d.Attempts)+d.EvictedAttempts)
-		omittedApps = len(d.Apps)
+		add(job.ID, job.Attempts, 1, len(job.Attempts)+job.EvictedAttempts)
+		omittedApps = len(job.Apps)
 		// The view of the whole job does not say how many executors each application has had.
-		for _, id := range newestFirst(d.Apps[max(0, len(d.Apps)-maxSearchApps):]) {
+		for _, id := range newestFirst(job.Apps[max(0, len(job.Apps)-maxSearchApps):]) {
 			if app, err := h.cfg.Source.AppRecord(who, id); err == nil && who.Sees(app.Ownership()) {
 				add(id, app.Executors, 0, executorsEver(app))
 				omittedApps--
@@ -157,7 +157,7 @@ func (h *Handler) processesToSearch(
 	}
 	rank := func(e api.ExecutorView) int {
 		switch {
-		case model.IsDriver(e.Job) && int(e.ID) == job.ClusterDriver.Attempt:
+		case model.IsDriver(e.Job) && int(e.ID) == job.Attempt:
 			return 0
 		case markKind(e.Cause) == markFailure:
 			return 1

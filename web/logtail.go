@@ -20,10 +20,10 @@ type logTail struct {
 // logTailOf chooses the latest attempt of a cluster-mode driver, or else one executor. It returns false if
 // no process has been launched, or if the viewer may not read logs: api.Reader has then removed their paths.
 func logTailOf(job api.JobView) (logTail, bool) {
-	if d := job.ClusterDriver; d != nil {
-		attempt, ok := lastWhere(d.Attempts, hasLog)
+	if job.Driver != nil {
+		attempt, ok := lastWhere(job.Attempts, hasLog)
 		whose := "the driver"
-		if d.Attempt > 1 {
+		if job.Attempt > 1 {
 			whose = fmt.Sprintf("the driver's attempt %d", attempt.ID)
 		}
 		return logTail{Process: attempt, Whose: whose}, ok

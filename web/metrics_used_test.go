@@ -34,7 +34,7 @@ func TestMetrics_UsedBesideAllocated(t *testing.T) {
 		a.Allocated, a.Used = api.AmountView{Cores: 6, MemoryMiB: 2048}, measured(1, 20)
 	}
 	merged := &s.snap.Cluster.Jobs[1] // includes its driver, which must not count twice
-	merged.Name, merged.ClusterDriver = "nightly", &s.snap.Drivers[0]
+	merged.Name, merged.Driver = "nightly", s.snap.Drivers[0].Driver
 	merged.Allocated.MemoryMiB, merged.Used = 3072, measured(1.25, 30)
 	reg, _, _ := masterRegistry(s, follower)
 	families := gather(t, reg)

@@ -252,12 +252,11 @@ func TestOverview_GrantOnTheDriversQueueHidesItsApplication(t *testing.T) {
 		}
 	}
 
-	d := api.DriverView{ID: someDriver, User: "ada", Queue: "a", HistoryURL: "link"}
-	job := api.JobView{User: "ada", HistoryURL: "link", ClusterDriver: &d, JobSpecView: api.JobSpecView{Queue: "a", UIURL: "link"}}
-	for want, queues := range map[string][]string{"linklinklinklink": nil, "": {"b"}} {
-		s := &Snapshot{OtherQueues: map[model.JobID][]string{d.ID: queues}}
+	job := api.JobView{User: "ada", HistoryURL: "link", ID: someDriver, Driver: &api.DriverProcess{}, JobSpecView: api.JobSpecView{Queue: "a", UIURL: "link"}}
+	for want, queues := range map[string][]string{"linklink": nil, "": {"b"}} {
+		s := &Snapshot{OtherQueues: map[model.JobID][]string{job.ID: queues}}
 		row := s.jobFor(vera, job)
-		if got := row.UIURL + row.HistoryURL + row.ClusterDriver.HistoryURL + s.driverFor(vera, d).HistoryURL; got != want {
+		if got := row.UIURL + row.HistoryURL; got != want {
 			t.Errorf("applications in %v: got the links %q, want %q", queues, got, want)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const endedDriver = "/jobs/driver-20261130120000-0000"
@@ -58,7 +57,7 @@ func TestPages_LinkOnlyWhatTheViewerMayOpen(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Jobs[0].UIURL = "http://driver:4040"
 	s.snap.Ended[0].HistoryURL, s.snap.EndedDrivers[0].HistoryURL = "http://past/", "http://past/"
-	s.snap.EndedDrivers[0].State = driverstate.Failed
+	s.snap.EndedDrivers[0].State = model.JobFailed
 	groups := model.Settings{Groups: []model.Group{{Members: []string{"gina"}, Queues: []model.Grant{{Name: "batch", Kill: true}}}}}
 	for user, check := range map[string]func(*testing.T, string, ...string){"gina": wants, "bob": lacks} {
 		h := handlerOf(s, func(c *Config) {

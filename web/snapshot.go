@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -59,10 +58,8 @@ func (s *Snapshot) namesByID() map[string]string {
 		for i := range jobs {
 			job := &jobs[i]
 			names[string(job.ID)] = job.Name
-			if job.ClusterDriver != nil {
-				for _, app := range job.ClusterDriver.Apps {
-					names[string(app)] = job.Name
-				}
+			for _, app := range job.Apps {
+				names[string(app)] = job.Name
 			}
 		}
 	}
@@ -90,25 +87,12 @@ func (s *Snapshot) status(who api.Reader) api.ClusterView {
 // jobFor returns a job of the snapshot without what who may not see. In cluster mode, its links lead to the Spark UI
 // of an application, which can be in another queue.
 func (s *Snapshot) jobFor(who api.Reader, job api.JobView) api.JobView {
-	if d := job.ClusterDriver; d != nil && !s.seesApps(who, d) {
-		job.UIURL, job.HistoryURL, job.ClusterDriver = "", "", new(s.driverFor(who, *d))
+	for _, queue := range s.OtherQueues[job.ID] {
+		if !who.Sees(api.Ownership{User: job.User, Driver: job.ID, Queue: queue}) {
+			job.UIURL, job.HistoryURL = "", ""
+		}
 	}
 	return who.Job(job)
-}
-
-// driverFor is like jobFor for a driver.
-func (s *Snapshot) driverFor(who api.Reader, d api.DriverView) api.DriverView {
-	if !s.seesApps(who, &d) {
-		d.HistoryURL = ""
-	}
-	return who.Driver(d)
-}
-
-// seesApps reports whether who may read those applications of a driver that are in other queues.
-func (s *Snapshot) seesApps(who api.Reader, d *api.DriverView) bool {
-	return !slices.ContainsFunc(s.OtherQueues[d.ID], func(queue string) bool {
-		return !who.Sees(api.Ownership{User: d.User, Driver: d.ID, Queue: queue})
-	})
 }
 
 func mapped[T, U any](list []T, f func(T) U) []U {
@@ -209,10 +193,10 @@ func (s *Snapshot) sumUp() Totals {
 			t.Apps[a.State]++
 		}
 	}
-	for _, list := range [][]api.DriverView{s.Drivers, s.EndedDrivers} {
+	for _, list := range [][]api.JobView{s.Drivers, s.EndedDrivers} {
 		for _, d := range list {
-			t.Drivers[d.State]++
-			if d.State.Queued() {
+			t.Drivers[driverstate.OfView(&d)]++
+			if d.State == model.JobWaiting {
 				t.Waiting++
 			}
 		}

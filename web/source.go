@@ -88,8 +88,8 @@ type Snapshot struct {
 	SparkStates map[model.JobID]model.JobState
 	// Drivers holds the active drivers in submission order, and EndedDrivers the retained
 	// terminated ones, newest first.
-	Drivers      []api.DriverView
-	EndedDrivers []api.DriverView
+	Drivers      []api.JobView
+	EndedDrivers []api.JobView
 	// OtherQueues lists, by driver, the queues of its applications that differ from its own. A grant on the
 	// driver's queue does not cover them.
 	OtherQueues map[model.JobID][]string

@@ -156,13 +156,12 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 func (v *sparkMaster) addWork(s *Snapshot, who api.Reader) {
 	v.ClusterView, v.Omitted = s.status(who), map[string]int{}
 	app := func(a *api.JobView) sparkApp { return sparkAppOf(a, s) }
-	appWaits := func(a *api.JobView) bool { return a.State == model.JobWaiting }
-	driver := func(d *api.DriverView) sparkDriver { return sparkDriverOf(who.Driver(*d)) }
-	driverWaits := func(d *api.DriverView) bool { return d.State.Queued() }
-	v.ActiveApps, v.Omitted["activeapps"] = sparkList(s.AppRecords, appWaits, app)
-	v.CompletedApps, v.Omitted["completedapps"] = sparkList(s.EndedAppRecords, appWaits, app)
-	v.ActiveDrivers, v.Omitted["activedrivers"] = sparkList(s.Drivers, driverWaits, driver)
-	v.CompletedDrivers, v.Omitted["completeddrivers"] = sparkList(s.EndedDrivers, driverWaits, driver)
+	waits := func(a *api.JobView) bool { return a.State == model.JobWaiting }
+	driver := func(d *api.JobView) sparkDriver { return sparkDriverOf(who.Job(*d)) }
+	v.ActiveApps, v.Omitted["activeapps"] = sparkList(s.AppRecords, waits, app)
+	v.CompletedApps, v.Omitted["completedapps"] = sparkList(s.EndedAppRecords, waits, app)
+	v.ActiveDrivers, v.Omitted["activedrivers"] = sparkList(s.Drivers, waits, driver)
+	v.CompletedDrivers, v.Omitted["completeddrivers"] = sparkList(s.EndedDrivers, waits, driver)
 	maps.DeleteFunc(v.Omitted, func(_ string, n int) bool { return n == 0 })
 }
 
@@ -262,18 +261,18 @@ func sparkAppOf(a *api.JobView, s *Snapshot) sparkApp {
 
 // sparkDriverOf converts a driver. Spark has no KILLING state, so it maps to RUNNING. A driver
 // waiting for a relaunch has no worker.
-func sparkDriverOf(d api.DriverView) sparkDriver {
-	begun := milli(d.SubmittedAt)
+func sparkDriverOf(job api.JobView) sparkDriver {
+	d, state, begun := job.Driver, driverstate.OfView(&job), milli(job.SubmittedAt)
 	x := sparkDriver{
-		ID: d.ID, StartTime: strconv.FormatInt(begun, 10), State: string(d.State),
+		ID: job.ID, StartTime: strconv.FormatInt(begun, 10), State: string(state),
 		Cores: d.Cores, Memory: d.MemoryMiB,
 		Resources: sparkRequirements(d.Resources), SubmitDate: sparkDate(begun),
 		Worker: "None", MainClass: d.MainClass,
 	}
-	if d.State == driverstate.Killing {
+	if state == driverstate.Killing {
 		x.State = string(driverstate.Running)
 	}
-	if d.Worker != "" && !d.State.Queued() {
+	if d.Worker != "" && !state.Queued() {
 		x.Worker = string(d.Worker)
 	}
 	return x

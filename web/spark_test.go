@@ -94,8 +94,8 @@ func TestSparkJSON_Drivers(t *testing.T) {
 	for state, n := range map[driverstate.State]int{driverstate.Relaunching: 3, driverstate.Killing: 4} {
 		s.snap.Drivers = append(s.snap.Drivers, fakeDriver(n, "more", state, 1, "", ""))
 	}
-	slices.SortFunc(s.snap.Drivers, func(a, b api.DriverView) int { return cmp.Compare(a.ID, b.ID) })
-	s.snap.Drivers[3].MainClass, s.snap.Drivers[3].Resources = "", nil
+	slices.SortFunc(s.snap.Drivers, func(a, b api.JobView) int { return cmp.Compare(a.ID, b.ID) })
+	s.snap.Drivers[3].Driver.MainClass, s.snap.Drivers[3].Driver.Resources = "", nil
 	v := decoded(t, handlerOf(s), "/json")
 	driver := func(n int, state, worker, submitted, date string) map[string]any {
 		return map[string]any{
@@ -184,7 +184,7 @@ func TestSparkJSON_OmitsWaitingWorkFirst(t *testing.T) {
 func TestSparkJSON_HidesTheWorkOfOthers(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Jobs[0].User, s.snap.Cluster.Jobs[0].Reason = "bob", "hunter2"
-	s.snap.Drivers[0].User, s.snap.Drivers[0].MainClass = "bob", "hunter2"
+	s.snap.Drivers[0].User, s.snap.Drivers[0].Driver.MainClass = "bob", "hunter2"
 	h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
 	for _, path := range []string{"/json/", "/v1/cluster"} {
 		body := request(h, http.MethodGet, path, bearer("right")).Body.String()

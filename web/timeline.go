@@ -33,18 +33,6 @@ type timelineBar struct {
 	Text string  `json:"text"`
 }
 
-func attemptsOf(job api.JobView) []api.ExecutorView {
-	if job.ClusterDriver == nil {
-		return nil
-	}
-	return job.ClusterDriver.Attempts
-}
-
-// processesOf returns the driver's attempts and the executors.
-func processesOf(job api.JobView) []api.ExecutorView {
-	return slices.Concat(attemptsOf(job), job.Executors)
-}
-
 // processNamer returns a function that names the processes of a job. Each application numbers its own
 // executors, so the names include the application if the job has several.
 func processNamer(job api.JobView) func(api.ExecutorView) string {
@@ -63,7 +51,7 @@ func processNamer(job api.JobView) func(api.ExecutorView) string {
 // timelineOf lays out the newest executors and driver attempts of a job.
 func timelineOf(job api.JobView, s *Snapshot) timeline {
 	newest := func(list []api.ExecutorView) []api.ExecutorView { return list[max(0, len(list)-maxTimelineBars):] }
-	executors, attempts := newest(job.Executors), newest(attemptsOf(job))
+	executors, attempts := newest(job.Executors), newest(job.Attempts)
 	t := timeline{Rows: []timelineRow{}, Omitted: max(0, executorsEver(job)-len(executors))}
 	workers := make(map[model.WorkerID]string, len(s.Cluster.Workers))
 	for _, w := range s.Cluster.Workers {
@@ -89,7 +77,7 @@ func timelineOf(job api.JobView, s *Snapshot) timeline {
 	slices.SortStableFunc(t.Rows, func(a, b timelineRow) int { return cmp.Compare(a.Name, b.Name) })
 	if len(attempts) > 0 {
 		t.Rows = slices.Insert(t.Rows, 0, rowOf("driver", attempts))
-		t.Omitted += job.ClusterDriver.EvictedAttempts + len(job.ClusterDriver.Attempts) - len(attempts)
+		t.Omitted += job.EvictedAttempts + len(job.Attempts) - len(attempts)
 	}
 	return t
 }

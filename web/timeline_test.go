@@ -38,8 +38,8 @@ func TestTimeline_ReusesLanesOfAWorker(t *testing.T) {
 func TestTimeline_HasDriverAttemptsAndAllApplications(t *testing.T) {
 	s := newFake().snap
 	got := timelineOf(api.JobView{
-		Executors:     []api.ExecutorView{exitedAt("app-1", 0, 2, model.CauseApp, ""), exitedAt("app-2", 0, 4, model.CauseApp, "")},
-		ClusterDriver: &api.DriverView{Attempt: 7, EvictedAttempts: 6, Attempts: []api.ExecutorView{exitedAt("driver-1", 7, 5, model.CauseApp, "")}},
+		Executors: []api.ExecutorView{exitedAt("app-1", 0, 2, model.CauseApp, ""), exitedAt("app-2", 0, 4, model.CauseApp, "")},
+		Driver:    &api.DriverProcess{}, Attempt: 7, EvictedAttempts: 6, Attempts: []api.ExecutorView{exitedAt("driver-1", 7, 5, model.CauseApp, "")},
 	}, &s)
 	want := timeline{Omitted: 6, Rows: []timelineRow{
 		{"driver", [][]timelineBar{{{.001, 5, "bad", "driver attempt 7 on alpha: FAILED, 4 s, exit 3"}}}},

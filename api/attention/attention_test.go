@@ -97,8 +97,8 @@ func TestList_EachKind(t *testing.T) {
 		"short wait": {func(r *rig, _ *api.WorkerView, j *api.JobView) { j.Live, r.why.AgeMs = 0, 1000 }, ""},
 		"idle job":   {func(r *rig, _ *api.WorkerView, j *api.JobView) { j.Live, j.Target, r.why.Never = 0, 0, true }, ""},
 		"driver in backoff": {func(r *rig, _ *api.WorkerView, j *api.JobView) {
-			j.Crashing, j.State, j.Failures, j.ClusterDriver = true, model.JobWaiting, 6, &api.DriverView{BackoffLeftMs: 11_200}
-			r.why.Never, r.detail.ClusterDriver = true, &api.DriverView{Attempts: []api.ExecutorView{failed("1", "old"), failed("2", "exit 3"), {}}}
+			j.Crashing, j.State, j.Failures, j.BackoffLeftMs = true, model.JobWaiting, 6, 11_200
+			r.why.Never, r.detail.Attempts = true, []api.ExecutorView{failed("1", "old"), failed("2", "exit 3"), {}}
 		}, "JOB_CRASHING j: it keeps crashing: 6 failures, next restart in 12s [exit 3]"},
 		"service in backoff": {func(r *rig, _ *api.WorkerView, j *api.JobView) {
 			j.Crashing, r.why.Reasons = true, []api.WhyReason{{Code: api.WhyBackoff, LeftMs: 2000}}

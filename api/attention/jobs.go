@@ -56,10 +56,7 @@ func Crash(job *api.JobView, details Details) Item {
 	item := jobItem(job)
 	item.Kind, item.Reason = JobCrashing, job.Reason
 	detail := details.Job(job.ID)
-	processes := detail.Executors
-	if detail.ClusterDriver != nil {
-		processes = slices.Concat(processes, detail.ClusterDriver.Attempts)
-	}
+	processes := slices.Concat(detail.Executors, detail.Attempts)
 	lastEnd, failed := "", 0
 	for i := range processes {
 		p := &processes[i]
@@ -87,8 +84,8 @@ func Crash(job *api.JobView, details Details) Item {
 
 // restartIn returns the rest of a job's backoff in ms.
 func restartIn(job *api.JobView, details Details) int64 {
-	if d := job.ClusterDriver; d != nil && d.BackoffLeftMs > 0 {
-		return d.BackoffLeftMs
+	if job.BackoffLeftMs > 0 {
+		return job.BackoffLeftMs
 	}
 	for _, reason := range details.Why(job.ID).Reasons {
 		if reason.Code == api.WhyBackoff {

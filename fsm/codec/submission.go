@@ -5,6 +5,7 @@ package codec
 import (
 	"fmt"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hearthd/hearth/model"
@@ -26,4 +27,22 @@ func DecodeSubmission(encoded model.EncodedSubmission) (model.JobSpec, error) {
 	}
 	s := SpecFromProto(&p)
 	return s, s.ValidateRepeatable()
+}
+
+// PeekSubmission returns the SparkSubmit and Supervise of a submission. It skips the other fields, which can have
+// megabytes, so a list can call it for each row.
+func PeekSubmission(encoded model.EncodedSubmission) (sparkSubmit, supervise bool) {
+	fields := (*replogv1.JobSpec)(nil).ProtoReflect().Descriptor().Fields()
+	for {
+		number, _, size := protowire.ConsumeField(encoded)
+		switch { // a bool is encoded only if it is true
+		case size < 0:
+			return sparkSubmit, supervise
+		case number == fields.ByName("spark_submit").Number():
+			sparkSubmit = true
+		case number == fields.ByName("supervise").Number():
+			supervise = true
+		}
+		encoded = encoded[size:]
+	}
 }

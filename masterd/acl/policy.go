@@ -13,7 +13,6 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Limits on lookups of credentials that a standby does not know.
@@ -176,7 +175,7 @@ func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
 		return "", fmt.Errorf("%w: driver %s was killed: %s",
 			model.ErrUnauthenticated, d.ID, model.RemovedReason(d.Principal))
 	case d.State.Terminal():
-		return "", fmt.Errorf("%w: driver %s is %s: %s", model.ErrUnauthenticated, d.ID, driverstate.Of(d), d.Reason)
+		return "", fmt.Errorf("%w: driver %s is %s: %s", model.ErrUnauthenticated, d.ID, d.State, d.Reason)
 	case ref != d.Ref():
 		return "", fmt.Errorf("%w: attempt %d of driver %s has ended: superseded by attempt %d",
 			model.ErrUnauthenticated, ref.Executor, d.ID, d.Attempt)

@@ -213,9 +213,11 @@ func (s *ClusterService) Job(ctx context.Context, req api.JobRequest) (api.JobVi
 			return api.JobView{}, err
 		}
 		// The holder sees the cause of a failure, as the owner would. The other fields of a JobView stay empty,
-		// because they also describe the driver's applications and the owner's other jobs.
-		driver := s.Views.driverDetail(v, d, api.Reader{Role: model.RoleOperator})
-		return api.JobView{Version: api.ViewVersion, ID: d.ID, ClusterDriver: &driver}, nil
+		// because Spark's status response does not need them.
+		return api.JobView{
+			Version: api.ViewVersion, ID: d.ID, State: d.State, Reason: currentReason(v, d),
+			Attempt: d.Attempt, Killing: d.Killing, Errored: d.Errored, Driver: &api.DriverProcess{Worker: d.Worker},
+		}, nil
 	}
 	who := readerOf(ctx)
 	if req.RecordOnly {

@@ -35,6 +35,7 @@ func (vs *Views) Why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
 	}
 	out := explainJob(vs.explainer(v, who), j)
 	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
+	out.Kind, out.DeployMode = kindOf(v, j)
 	return out, nil
 }
 

@@ -53,7 +53,7 @@ func (vs *Views) jobRow(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
 	if !j.IsDriver() {
 		return vs.appView(v, j, who).Row()
 	}
-	return vs.mergedView(v, j, vs.driverView(v, j, who).Row(), who).Row()
+	return vs.mergedView(v, j, vs.driverView(v, j, who), who).Row()
 }
 
 // jobFilter selects the jobs of a request.

@@ -136,7 +136,7 @@ func TestJobs_ClusterModeRowSumsItsApplications(t *testing.T) {
 	}), 0)
 	r.Fail(driver)
 	rows := r.list(api.JobsRequest{All: true})
-	if len(rows) != 1 || rows[0].ClusterDriver.CoreMs == 0 || rows[0].CoreMs != rows[0].ClusterDriver.CoreMs+120_000 {
+	if len(rows) != 1 || rows[0].Driver.CoreMs == 0 || rows[0].CoreMs != rows[0].Driver.CoreMs+120_000 {
 		t.Errorf("got %+v, want one job with the core time of its driver and of 2 cores for a minute", rows)
 	}
 }

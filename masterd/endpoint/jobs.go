@@ -15,14 +15,13 @@ import (
 // ends the applications with their driver's attempt, so a job is active exactly as long as its driver.
 // model.Kind.MergedInto says which applications merge.
 
-// mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
-// terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones until
+// mergedView describes the job that d leads, without its executors. view is the driverView of d. Of the
+// terminated applications it visits only view.Apps, so the footprint in a list leaves out the older ones until
 // addAppTotals adds them.
-func (vs *Views) mergedView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
-	view := vs.driverJobView(v, d, driver, who)
-	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
+func (vs *Views) mergedView(v *fsm.View, d *model.Job, view api.JobView, who api.Reader) api.JobView {
+	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, view.Apps))
 	active := activeApps(v, d.ID)
-	if latest := latestApp(v, active, driver.Apps); latest != nil { // a driver that is Replacing has none
+	if latest := latestApp(v, active, view.Apps); latest != nil { // a driver that is Replacing has none
 		view.Reason = explain.NameWorkers(v, jobReason(v, d, latest))
 		addLatestApp(&view, vs.appView(v, latest, who))
 	}
@@ -97,13 +96,13 @@ func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.JobID) model
 // addAppTotals completes the view of a terminated job in cluster mode with the usage of all its applications. It does
 // nothing for other jobs.
 func addAppTotals(v *fsm.View, job *api.JobView) {
-	driver := job.ClusterDriver
-	if driver == nil || !job.Terminal {
+	if job.Driver == nil || !job.Terminal {
 		return
 	}
-	apps := v.AppsOfDriver(driver.ID)
-	if len(apps) > len(driver.Apps) {
-		job.Footprint = api.FootprintView(jobFootprint(v, model.Footprint(driver.Footprint), apps))
+	apps := v.AppsOfDriver(job.ID)
+	if len(apps) > len(job.Apps) {
+		d, _ := v.JobOrEvicted(job.ID) // job was built from v
+		job.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, apps))
 	}
 	for _, app := range apps {
 		coreMs, memoryMiBMs := v.AllocatedTime(app)
@@ -119,9 +118,8 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Job, active []*model.Job, view 
 	if _, placed := v.Attempt(d); placed {
 		allocated = d.Spec.Profile.Amount(d.Spec.Profile.Cores)
 	}
-	view.Used, view.Live, view.Running, view.Target = view.ClusterDriver.Used, 0, 0, 0
 	var stopping []*model.Job
-	for _, id := range view.ClusterDriver.Apps {
+	for _, id := range view.Apps {
 		if a, ok := v.Job(id); ok && a.State.Terminal() && a.CoresGranted > 0 {
 			stopping = append(stopping, a)
 		}
@@ -170,13 +168,12 @@ func (vs *Views) jobDetail(v *fsm.View, j *model.Job, who api.Reader) (view api.
 
 // mergedDetail is mergedView with the attempts and executors. The executors are sorted by application and ID.
 func (vs *Views) mergedDetail(v *fsm.View, d *model.Job, who api.Reader) api.JobView {
-	driver := vs.driverDetail(v, d, who)
-	view := vs.mergedView(v, d, driver, who)
+	view := vs.mergedView(v, d, vs.driverDetail(v, d, who), who)
 	addAppTotals(v, &view)
 	view.EndedExecutors = map[model.Cause]int{}
 	var executors [][]api.ExecutorView // of each application, the latest first
 	listed := 0
-	for _, app := range slices.Backward(driver.Apps) {
+	for _, app := range slices.Backward(view.Apps) {
 		a, _ := v.JobOrEvicted(app) // the index has only applications that are on record
 		countExits(view.EndedExecutors, a)
 		if listed >= maxJobExecutors {

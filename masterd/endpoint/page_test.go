@@ -176,14 +176,14 @@ func TestPages_BulkyJobsStayWithinBytes(t *testing.T) {
 		t.Fatalf("got %d bytes and %v, want at most a page", jsonBytes(t, first.Jobs), err)
 	}
 	second, err := r.views.jobs(v, r.who, api.JobsRequest{Page: api.Page{PageToken: first.NextPageToken}})
-	if err != nil || len(first.Jobs)+len(second.Jobs) != drivers || second.Jobs[0].ClusterDriver.QueuePosition != len(first.Jobs)+1 {
+	if err != nil || len(first.Jobs)+len(second.Jobs) != drivers || second.Jobs[0].Wait.Position != len(first.Jobs)+1 {
 		t.Errorf("got %d and %d drivers and %v, want %d in queue order", len(first.Jobs), len(second.Jobs), err, drivers)
 	}
 	d, _ := v.Job(last)
 	if size := jsonBytes(t, r.views.jobRow(v, d, r.who)); size > 20<<10 {
 		t.Errorf("a row has %d bytes, want little more than its resources", size)
 	}
-	if one, err := r.views.describeJob(v, r.who, string(last)); err != nil || len(one.Require) < model.MaxLabels || len(one.ClusterDriver.Command) != 1 {
+	if one, err := r.views.describeJob(v, r.who, string(last)); err != nil || len(one.Require) < model.MaxLabels || len(one.Driver.Command) != 1 {
 		t.Errorf("the view of one job lacks its labels or its command (error %v)", err)
 	}
 

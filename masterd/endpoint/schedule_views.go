@@ -123,11 +123,12 @@ func (vs *Views) scheduleView(who api.Reader, j *model.NamedJob, runs int) api.S
 func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.ScheduleView {
 	s := j.Schedule
 	view := api.ScheduleView{
-		Version: api.ViewVersion, Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue, Kind: s.Kind,
+		Version: api.ViewVersion, Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue,
 		Cron: s.Cron, TimeZone: s.TimeZone, Paused: s.Paused, Notify: j.Notify,
 		SubmittedAt: model.RFC3339(s.SubmittedWall), LastSuccessAt: model.RFC3339(j.LastSuccessWall),
 		Next: []string{}, Problems: []string{}, Runs: []api.RunView{},
 	}
+	view.Kind, view.DeployMode = submittedKind(s.Kind, s.Submission)
 	format := model.RFC3339
 	if table, err := recurring.NewTimetable(j); err != nil {
 		view.Problems = append(view.Problems, err.Error())

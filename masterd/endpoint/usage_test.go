@@ -256,13 +256,13 @@ func TestJobs_RowsNameOnlyTheLatestApplications(t *testing.T) {
 		all = append(all, register(driver))
 	}
 	rows := r.list(api.JobsRequest{})
-	if got := rows[0].ClusterDriver.Apps; !cmp.Equal(got, []model.JobID{other}) {
+	if got := rows[0].Apps; !cmp.Equal(got, []model.JobID{other}) {
 		t.Errorf("got %v for the other driver, want %s", got, other)
 	}
-	if row := rows[1]; !cmp.Equal(row.ClusterDriver.Apps, all[2:]) || row.Target != len(all) {
-		t.Errorf("got %v with a target of %d, want %v with all %d", row.ClusterDriver.Apps, row.Target, all[2:], len(all))
+	if row := rows[1]; !cmp.Equal(row.Apps, all[2:]) || row.Target != len(all) {
+		t.Errorf("got %v with a target of %d, want %v with all %d", row.Apps, row.Target, all[2:], len(all))
 	}
-	if job, err := r.views.describeJob(r.View(), r.who, string(driver)); err != nil || !cmp.Equal(job.ClusterDriver.Apps, all) {
-		t.Errorf("got %+v, %v; want the applications %v", job.ClusterDriver, err, all)
+	if job, err := r.views.describeJob(r.View(), r.who, string(driver)); err != nil || !cmp.Equal(job.Apps, all) {
+		t.Errorf("got %+v, %v; want the applications %v", job.Apps, err, all)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -175,9 +174,9 @@ func (s *UserServerService) ConnectServers(
 
 func connectServerView(v *fsm.View, caller auth.Caller, server *model.UserServer) api.ConnectServerView {
 	own := server.Owner() == caller.QualifiedName()
-	view := api.ConnectServerView{User: server.User, Own: own, Driver: server.Driver}
+	view := api.ConnectServerView{User: server.User, Own: own, Job: server.Driver}
 	if d, ok := v.Job(server.Driver); ok {
-		view.State = driverstate.Of(d)
+		view.State = d.State
 		view.Queue = d.Spec.QueueName()
 		view.SubmittedAt = model.RFC3339(d.SubmittedWall)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -18,7 +19,6 @@ import (
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/scheduler/preempt"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -301,7 +301,7 @@ func labels(m map[string]string) map[string]string {
 // jobView has the fields that applications and drivers take from their own record in the same way. It hides nothing.
 func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 	view := api.JobView{
-		Version: api.ViewVersion, ID: j.ID, Name: j.Spec.Name, User: j.Spec.User, Kind: j.Spec.Kind,
+		Version: api.ViewVersion, ID: j.ID, Name: j.Spec.Name, User: j.Spec.User,
 		State: j.Outcome(), Active: !j.State.Terminal(), Terminal: j.State.Terminal(),
 		Reason: currentReason(v, j), ExitCode: exitCode(j), Failures: len(j.Failures),
 		SubmittedAt: model.RFC3339(j.SubmittedWall),
@@ -309,6 +309,7 @@ func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 		JobSpecView: api.SpecViewOf(&j.Spec), Footprint: api.FootprintView(j.Footprint), ChangeIndex: j.ChangeIndex,
 		Replaces: j.Replaces, Replacing: j.Replacing, Stopping: v.StoppingProcesses(j.ID),
 	}
+	view.Kind, view.DeployMode = kindOf(v, j)
 	view.Scheduled = j.Spec.Driver == "" && v.Scheduled(j.JobKey())
 	view.Crashing = view.Active && vs.crashing(v, j)
 	if view.Terminal {
@@ -322,6 +323,27 @@ func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 		view.Evicted, view.Disconnect = true, ""
 	}
 	return view
+}
+
+// kindOf is api.KindOf for a job that may be evicted. The history's record of a driver does not say what it has run,
+// so its submission decides, or else its applications.
+func kindOf(v *fsm.View, j *model.Job) (model.Kind, api.DeployMode) {
+	if !j.IsDriver() || !isEvicted(v, j) {
+		return api.KindOf(&j.Spec)
+	}
+	if submission := v.RecordedSubmission(j.ID); submission != nil {
+		return submittedKind(j.Spec.Kind, submission)
+	}
+	app := latestApp(v, nil, v.LatestAppsOfDriver(j.ID, 1))
+	hasSparkApp := app != nil && app.IsSparkApp()
+	return api.KindOf(&model.JobSpec{Kind: j.Spec.Kind, SparkSubmit: hasSparkApp || j.LatestEventLog != ""})
+}
+
+// submittedKind is api.KindOf for an encoded submission.
+func submittedKind(kind model.Kind, submission model.EncodedSubmission) (model.Kind, api.DeployMode) {
+	spec := model.JobSpec{Kind: kind}
+	spec.SparkSubmit, spec.Supervise = codec.PeekSubmission(submission)
+	return api.KindOf(&spec)
 }
 
 // exitCode returns model.ExitUnknown for an active job, whose record has a 0 that a script would take for success.
@@ -475,28 +497,20 @@ func drainView(w *model.Worker, tick int64) *api.DrainView {
 	return out
 }
 
-// driverView describes a driver without its command, attempts or older applications.
-func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.DriverView {
-	view := api.DriverView{
-		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
-		State: driverstate.Of(d), Active: !d.State.Terminal(), Terminal: d.State.Terminal(),
-		Reason: currentReason(v, d), ExitCode: exitCode(d),
-		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
-		Cores: d.Spec.Profile.Cores, MemoryMiB: d.Spec.Profile.MemoryMiB,
-		Overhead: api.OverheadView(d.Spec.Profile.Overhead), Resources: d.Spec.Profile.Resources,
-		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec), Failures: len(d.Failures),
-		MainClass:     model.RedactText(model.TrimText(api.MainClass(d.Spec.Command.Argv), model.MaxNameBytes)),
-		QueuePosition: v.QueuePosition(d),
-		SubmittedAt:   model.RFC3339(d.SubmittedWall),
-		StartedAt:     model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
-		Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
-		Apps: v.LatestAppsOfDriver(d.ID, api.MaxListedApps),
+// driverView describes a job in cluster mode by its driver's record. It leaves out the command, the attempts, the
+// older applications and all executors.
+func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.JobView {
+	view, size := vs.jobView(v, d), d.Spec.Profile
+	view.Supervise, view.Attempt, view.Killing, view.Errored = d.Spec.Supervise, d.Attempt, d.Killing, d.Errored
+	view.Apps = v.LatestAppsOfDriver(d.ID, api.MaxListedApps)
+	view.Driver = &api.DriverProcess{
+		Worker: d.Worker, WorkerName: workerName(v, d.Worker), CoreMs: view.CoreMs,
+		Cores: size.Cores, MemoryMiB: size.MemoryMiB, Overhead: api.OverheadView(size.Overhead),
+		Resources: size.Resources,
+		MainClass: model.RedactText(model.TrimText(api.MainClass(d.Spec.Command.Argv), model.MaxNameBytes)),
 	}
-	if view.Resources == nil {
-		view.Resources = map[string]int{}
-	}
-	if view.Terminal {
-		view.CoreMs, view.MemoryMiBMs = v.AllocatedTime(d.ID)
+	if size.Resources == nil {
+		view.Driver.Resources = api.Counts{}
 	}
 	if view.Terminal && seesApp(v, who, d.LatestEventLog) {
 		view.HistoryURL = vs.historyURL(v, d.LatestEventLog)
@@ -507,34 +521,24 @@ func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.Drive
 	if e, ok := v.Attempt(d); ok {
 		view.Used = vs.Stats.Sums().Executor(e)
 	}
-	if isEvicted(v, d) {
-		view.Evicted, view.Disconnect = true, ""
-	}
-	return who.Driver(view)
+	return who.Job(view)
 }
 
-// driverDetail describes a driver with its command, attempts and all applications.
-func (vs *Views) driverDetail(v *fsm.View, d *model.Job, who api.Reader) api.DriverView {
+// driverDetail is driverView with the command, the attempts and all applications.
+func (vs *Views) driverDetail(v *fsm.View, d *model.Job, who api.Reader) api.JobView {
 	view := vs.driverView(v, d, who)
-	view.Command = model.Redact(d.Spec.Command.Argv)
+	view.Driver.Command = model.Redact(d.Spec.Command.Argv)
 	view.Apps, view.Attempts = v.AppsOfDriver(d.ID), vs.processViews(v, d)
 	for _, n := range d.FinishedCount {
 		view.EvictedAttempts += n
 	}
-	return who.Driver(view)
-}
-
-// driverJobView describes a driver as a job, without its applications. driver is the view of d.
-func (vs *Views) driverJobView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
-	view := vs.jobView(v, d)
-	view.Driver, view.ClusterDriver, view.HistoryURL = d.ID, &driver, driver.HistoryURL
 	return who.Job(view)
 }
 
 // recordDetail describes a job with its own processes, and merges no applications into a driver.
 func (vs *Views) recordDetail(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
 	if j.IsDriver() {
-		return vs.driverJobView(v, j, vs.driverDetail(v, j, who), who)
+		return vs.driverDetail(v, j, who)
 	}
 	return vs.appDetail(v, j, who)
 }

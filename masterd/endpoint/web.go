@@ -101,7 +101,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 // otherQueues returns web.Snapshot.OtherQueues.
 func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.JobID][]string {
 	queues := map[model.JobID][]string{}
-	add := func(d *api.DriverView) {
+	add := func(d *api.JobView) {
 		apps := slices.Clone(d.Apps)
 		for _, a := range activeApps(v, d.ID) { // a row also draws on those that are too old for d.Apps
 			apps = append(apps, a.ID)
@@ -112,13 +112,13 @@ func otherQueues(v *fsm.View, snap *web.Snapshot) map[model.JobID][]string {
 			}
 		}
 	}
-	for _, drivers := range [][]api.DriverView{snap.Drivers, snap.EndedDrivers} {
+	for _, drivers := range [][]api.JobView{snap.Drivers, snap.EndedDrivers} {
 		for i := range drivers {
 			add(&drivers[i])
 		}
 	}
 	for i := range snap.Ended {
-		if d := snap.Ended[i].ClusterDriver; d != nil && d.Evicted {
+		if d := &snap.Ended[i]; d.Driver != nil && d.Evicted {
 			add(d)
 		}
 	}

@@ -118,10 +118,13 @@ func TestHTTP_Drivers(t *testing.T) {
 			decodeFrom(t, c, base+"/v1/jobs?all", &list)
 			have := ""
 			for _, job := range list.Jobs {
-				x := job.ClusterDriver
-				have += fmt.Sprintf("%s %s %d %s %d %v;", x.ID, x.State, x.Attempt, x.Worker, x.QueuePosition, x.Apps)
+				position := 0
+				if job.Wait != nil {
+					position = job.Wait.Position
+				}
+				have += fmt.Sprintf("%s %s %d %s %d %v;", job.ID, job.State, job.Attempt, job.Driver.Worker, position, job.Apps)
 			}
-			want := fmt.Sprintf("%s RUNNING 1 worker-a 0 [%s];%s SUBMITTED 0  1 [];%s FAILED 1 worker-a 0 [];", d.running, d.app, d.waiting, d.failed)
+			want := fmt.Sprintf("%s RUNNING 1 worker-a 0 [%s];%s WAITING 0  1 [];%s FAILED 1 worker-a 0 [];", d.running, d.app, d.waiting, d.failed)
 			if have != want {
 				return fmt.Errorf("got %s, want %s", have, want)
 			}
@@ -170,7 +173,7 @@ func TestHTTP_Drivers(t *testing.T) {
 		}
 		var one web.JobDetail
 		decodeFrom(t, c, base+"/v1/jobs/"+string(d.failed), &one)
-		if x := one.Job.ClusterDriver; x.ExitCode != 3 || len(x.Attempts) != 1 || x.Attempts[0].ExitCode != 3 {
+		if x := one.Job; x.ExitCode != 3 || len(x.Attempts) != 1 || x.Attempts[0].ExitCode != 3 {
 			t.Errorf("got %+v, want the attempt with its exit code", x)
 		}
 	})
@@ -206,7 +209,7 @@ func TestHistory_ClusterModeJobIsOneRow(t *testing.T) {
 			v, err := cl.Jobs(ctx, req)
 			got := ""
 			for _, job := range v.Jobs {
-				got += fmt.Sprintf("%s %v %d;", job.Name, job.ClusterDriver.Apps, job.Footprint.PeakCores)
+				got += fmt.Sprintf("%s %v %d;", job.Name, job.Apps, job.Footprint.PeakCores)
 			}
 			if err != nil || got != want {
 				t.Errorf("%+v: got %q, %v; want %q", req, got, err, want)

@@ -17,7 +17,6 @@ import (
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/connect"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // ConnectSpec returns the driver of a user's Spark Connect server, given the user's own Spark properties.
@@ -159,7 +158,7 @@ func (c connectCluster) Report(id model.JobID, activity connect.Activity) {
 
 // stopReason tells the user why a server has stopped.
 func stopReason(v *fsm.View, d *model.Job) string {
-	return cmp.Or(explain.NameWorkers(v, d.Reason), string(driverstate.Of(d)))
+	return cmp.Or(explain.NameWorkers(v, d.Reason), string(d.State))
 }
 
 // connectApp returns the application that a Spark Connect server has registered, or nil.

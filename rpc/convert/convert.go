@@ -121,8 +121,6 @@ type Converters interface {
 	// goverter:map TargetExecutors Target
 	// goverter:map Spec JobSpecView
 	JobViewFromProto(*pb.JobView) api.JobView
-	DriverViewToProto(api.DriverView) *pb.DriverView
-	DriverViewFromProto(*pb.DriverView) api.DriverView
 	// goverter:map Require | viewLabels
 	ProcessViewFromProto(*pb.ProcessView) api.ProcessView
 	// goverter:map Prefer | viewLabels

@@ -7,7 +7,6 @@ import (
 	api "github.com/hearthd/hearth/api"
 	model "github.com/hearthd/hearth/model"
 	v1 "github.com/hearthd/hearth/proto/cluster/v1"
-	driverstate "github.com/hearthd/hearth/spark/driverstate"
 	wire "github.com/hearthd/hearth/wire"
 )
 
@@ -499,112 +498,6 @@ func DriverHelloToProto(source wire.DriverHello) *v1.DriverHello {
 	return &clusterv1DriverHello
 }
 
-func DriverViewFromProto(source *v1.DriverView) api.DriverView {
-	var apiDriverView api.DriverView
-	if source != nil {
-		apiDriverView.Version = decodeInt((*source).Version)
-		apiDriverView.ID = model.JobID((*source).Id)
-		apiDriverView.Name = (*source).Name
-		apiDriverView.User = (*source).User
-		apiDriverView.Queue = (*source).Queue
-		apiDriverView.State = driverstate.State((*source).State)
-		apiDriverView.Active = (*source).Active
-		apiDriverView.Terminal = (*source).Terminal
-		apiDriverView.Reason = (*source).Reason
-		apiDriverView.ExitCode = decodeInt((*source).ExitCode)
-		apiDriverView.Attempt = decodeInt((*source).Attempt)
-		apiDriverView.Worker = model.WorkerID((*source).Worker)
-		apiDriverView.WorkerName = (*source).WorkerName
-		apiDriverView.Cores = decodeInt((*source).Cores)
-		apiDriverView.MemoryMiB = (*source).MemoryMib
-		apiDriverView.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
-		apiDriverView.Resources = decodeCounts((*source).Resources)
-		apiDriverView.Supervise = (*source).Supervise
-		apiDriverView.ProcessView = ProcessViewFromProto((*source).ProcessView)
-		apiDriverView.Failures = decodeInt((*source).Failures)
-		apiDriverView.BackoffLeftMs = (*source).BackoffLeftMs
-		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
-		apiDriverView.Command = (*source).Command
-		apiDriverView.MainClass = (*source).MainClass
-		apiDriverView.SubmittedAt = (*source).SubmittedAt
-		apiDriverView.StartedAt = (*source).StartedAt
-		apiDriverView.EndedAt = (*source).EndedAt
-		if (*source).Attempts != nil {
-			apiDriverView.Attempts = make([]api.ExecutorView, len((*source).Attempts))
-			for i := 0; i < len((*source).Attempts); i++ {
-				apiDriverView.Attempts[i] = ExecutorViewFromProto((*source).Attempts[i])
-			}
-		}
-		if (*source).Apps != nil {
-			apiDriverView.Apps = make([]model.JobID, len((*source).Apps))
-			for j := 0; j < len((*source).Apps); j++ {
-				apiDriverView.Apps[j] = model.JobID((*source).Apps[j])
-			}
-		}
-		apiDriverView.ChangeIndex = (*source).ChangeIndex
-		apiDriverView.Evicted = (*source).Evicted
-		apiDriverView.CoreMs = (*source).CoreMs
-		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
-		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
-		apiDriverView.HistoryURL = (*source).HistoryUrl
-		apiDriverView.EvictedAttempts = decodeInt((*source).EvictedAttempts)
-		apiDriverView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
-	}
-	return apiDriverView
-}
-
-func DriverViewToProto(source api.DriverView) *v1.DriverView {
-	var clusterv1DriverView v1.DriverView
-	clusterv1DriverView.Version = encodeInt(source.Version)
-	clusterv1DriverView.Id = modelJobIDToString(source.ID)
-	clusterv1DriverView.Name = source.Name
-	clusterv1DriverView.User = source.User
-	clusterv1DriverView.State = string(source.State)
-	clusterv1DriverView.Active = source.Active
-	clusterv1DriverView.Terminal = source.Terminal
-	clusterv1DriverView.Reason = source.Reason
-	clusterv1DriverView.ExitCode = encodeInt(source.ExitCode)
-	clusterv1DriverView.Attempt = encodeInt(source.Attempt)
-	clusterv1DriverView.Worker = string(source.Worker)
-	clusterv1DriverView.Cores = encodeInt(source.Cores)
-	clusterv1DriverView.MemoryMib = source.MemoryMiB
-	clusterv1DriverView.Overhead = apiOverheadViewToPClusterv1Overhead(source.Overhead)
-	clusterv1DriverView.Resources = apiCountsToMapStringInt64(source.Resources)
-	clusterv1DriverView.Supervise = source.Supervise
-	clusterv1DriverView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
-	clusterv1DriverView.Failures = encodeInt(source.Failures)
-	clusterv1DriverView.BackoffLeftMs = source.BackoffLeftMs
-	clusterv1DriverView.QueuePosition = encodeInt(source.QueuePosition)
-	clusterv1DriverView.Command = source.Command
-	clusterv1DriverView.SubmittedAt = source.SubmittedAt
-	clusterv1DriverView.StartedAt = source.StartedAt
-	clusterv1DriverView.EndedAt = source.EndedAt
-	if source.Attempts != nil {
-		clusterv1DriverView.Attempts = make([]*v1.ExecutorView, len(source.Attempts))
-		for i := 0; i < len(source.Attempts); i++ {
-			clusterv1DriverView.Attempts[i] = ExecutorViewToProto(source.Attempts[i])
-		}
-	}
-	if source.Apps != nil {
-		clusterv1DriverView.Apps = make([]string, len(source.Apps))
-		for j := 0; j < len(source.Apps); j++ {
-			clusterv1DriverView.Apps[j] = modelJobIDToString(source.Apps[j])
-		}
-	}
-	clusterv1DriverView.ChangeIndex = source.ChangeIndex
-	clusterv1DriverView.Evicted = source.Evicted
-	clusterv1DriverView.CoreMs = source.CoreMs
-	clusterv1DriverView.MemoryMibMs = source.MemoryMiBMs
-	clusterv1DriverView.WorkerName = source.WorkerName
-	clusterv1DriverView.Queue = source.Queue
-	clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
-	clusterv1DriverView.HistoryUrl = source.HistoryURL
-	clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
-	clusterv1DriverView.MainClass = source.MainClass
-	clusterv1DriverView.EvictedAttempts = encodeInt(source.EvictedAttempts)
-	return &clusterv1DriverView
-}
-
 func DriverWorkerLostFromProto(source *v1.DriverWorkerLost) wire.DriverWorkerLost {
 	var wireDriverWorkerLost wire.DriverWorkerLost
 	if source != nil {
@@ -792,7 +685,7 @@ func ExecutorRefFromProto(source *v1.ExecutorRef) model.ExecutorRef {
 
 func ExecutorRefToProto(source model.ExecutorRef) *v1.ExecutorRef {
 	var clusterv1ExecutorRef v1.ExecutorRef
-	clusterv1ExecutorRef.Job = modelJobIDToString(source.Job)
+	clusterv1ExecutorRef.Job = string(source.Job)
 	clusterv1ExecutorRef.Executor = encodeExecutorID(source.Executor)
 	return &clusterv1ExecutorRef
 }
@@ -860,7 +753,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 
 func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	var clusterv1ExecutorView v1.ExecutorView
-	clusterv1ExecutorView.Job = modelJobIDToString(source.Job)
+	clusterv1ExecutorView.Job = string(source.Job)
 	clusterv1ExecutorView.Executor = encodeExecutorID(source.ID)
 	clusterv1ExecutorView.Profile = encodeInt(source.Profile)
 	clusterv1ExecutorView.Worker = string(source.Worker)
@@ -928,7 +821,7 @@ func FinishAppRequestFromProto(source *v1.FinishAppRequest) api.FinishAppRequest
 
 func FinishAppRequestToProto(source api.FinishAppRequest) *v1.FinishAppRequest {
 	var clusterv1FinishAppRequest v1.FinishAppRequest
-	clusterv1FinishAppRequest.App = modelJobIDToString(source.App)
+	clusterv1FinishAppRequest.App = string(source.App)
 	clusterv1FinishAppRequest.Token = encodeSecret(source.Token)
 	clusterv1FinishAppRequest.State = string(source.State)
 	clusterv1FinishAppRequest.Reason = source.Reason
@@ -1106,7 +999,7 @@ func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
 	clusterv1JobSpec.Queue = source.Queue
 	clusterv1JobSpec.MinExecutors = encodeInt(source.MinExecutors)
 	clusterv1JobSpec.Prefer = source.Prefer
-	clusterv1JobSpec.Driver = modelJobIDToString(source.Driver)
+	clusterv1JobSpec.Driver = string(source.Driver)
 	clusterv1JobSpec.DriverAttempt = encodeInt(source.Attempt)
 	clusterv1JobSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1JobSpec.Retries = encodeInt(source.Retries)
@@ -1127,7 +1020,7 @@ func JobSpecViewFromProto(source *v1.JobSpecView) api.JobSpecView {
 		apiJobSpecView.Queue = (*source).Queue
 		apiJobSpecView.MinExecutors = decodeInt((*source).MinExecutors)
 		apiJobSpecView.Prefer = viewLabels((*source).Prefer)
-		apiJobSpecView.Driver = model.JobID((*source).Driver)
+		apiJobSpecView.Parent = model.JobID((*source).Parent)
 		apiJobSpecView.DriverAddr = (*source).DriverAddr
 		apiJobSpecView.UIURL = (*source).UiUrl
 		apiJobSpecView.Sizing = (*source).Sizing
@@ -1143,6 +1036,7 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 		apiJobView.Name = (*source).Name
 		apiJobView.User = (*source).User
 		apiJobView.Kind = model.Kind((*source).Kind)
+		apiJobView.DeployMode = api.DeployMode((*source).DeployMode)
 		apiJobView.State = model.JobState((*source).State)
 		apiJobView.Active = (*source).Active
 		apiJobView.Terminal = (*source).Terminal
@@ -1187,8 +1081,6 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 		apiJobView.HistoryURL = (*source).HistoryUrl
 		apiJobView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
 		apiJobView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
-		apiJobView.ClusterDriver = pClusterv1DriverViewToPApiDriverView((*source).ClusterDriver)
-		apiJobView.AppName = (*source).AppName
 		apiJobView.Crashing = (*source).Crashing
 		if (*source).Replaces != nil {
 			apiJobView.Replaces = make([]model.JobID, len((*source).Replaces))
@@ -1200,6 +1092,26 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 		apiJobView.Stopping = decodeInt((*source).Stopping)
 		apiJobView.Rerunnable = (*source).Rerunnable
 		apiJobView.Scheduled = (*source).Scheduled
+		apiJobView.Driver = pClusterv1DriverProcessToPApiDriverProcess((*source).Driver)
+		apiJobView.Supervise = (*source).Supervise
+		apiJobView.Attempt = decodeInt((*source).Attempt)
+		if (*source).Attempts != nil {
+			apiJobView.Attempts = make([]api.ExecutorView, len((*source).Attempts))
+			for k := 0; k < len((*source).Attempts); k++ {
+				apiJobView.Attempts[k] = ExecutorViewFromProto((*source).Attempts[k])
+			}
+		}
+		apiJobView.EvictedAttempts = decodeInt((*source).EvictedAttempts)
+		apiJobView.BackoffLeftMs = (*source).BackoffLeftMs
+		apiJobView.Killing = (*source).Killing
+		apiJobView.Errored = (*source).Errored
+		if (*source).Apps != nil {
+			apiJobView.Apps = make([]model.JobID, len((*source).Apps))
+			for l := 0; l < len((*source).Apps); l++ {
+				apiJobView.Apps[l] = model.JobID((*source).Apps[l])
+			}
+		}
+		apiJobView.AppName = (*source).AppName
 	}
 	return apiJobView
 }
@@ -1252,7 +1164,6 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.Overhead = apiOverheadViewToPClusterv1Overhead(source.Overhead)
 	clusterv1JobView.Allocated = apiAmountViewToPClusterv1AmountView(source.Allocated)
 	clusterv1JobView.Used = apiUsedViewToPClusterv1UsedView(source.Used)
-	clusterv1JobView.ClusterDriver = pApiDriverViewToPClusterv1DriverView(source.ClusterDriver)
 	clusterv1JobView.AppName = source.AppName
 	clusterv1JobView.Crashing = source.Crashing
 	if source.Replaces != nil {
@@ -1268,6 +1179,26 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.ElapsedMs = source.ElapsedMs
 	clusterv1JobView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
 	clusterv1JobView.ElasticExecutors = source.ElasticExecutors
+	clusterv1JobView.DeployMode = string(source.DeployMode)
+	clusterv1JobView.Driver = pApiDriverProcessToPClusterv1DriverProcess(source.Driver)
+	clusterv1JobView.Supervise = source.Supervise
+	clusterv1JobView.Attempt = encodeInt(source.Attempt)
+	if source.Attempts != nil {
+		clusterv1JobView.Attempts = make([]*v1.ExecutorView, len(source.Attempts))
+		for k := 0; k < len(source.Attempts); k++ {
+			clusterv1JobView.Attempts[k] = ExecutorViewToProto(source.Attempts[k])
+		}
+	}
+	clusterv1JobView.EvictedAttempts = encodeInt(source.EvictedAttempts)
+	clusterv1JobView.BackoffLeftMs = source.BackoffLeftMs
+	clusterv1JobView.Killing = source.Killing
+	clusterv1JobView.Errored = source.Errored
+	if source.Apps != nil {
+		clusterv1JobView.Apps = make([]string, len(source.Apps))
+		for l := 0; l < len(source.Apps); l++ {
+			clusterv1JobView.Apps[l] = modelJobIDToString(source.Apps[l])
+		}
+	}
 	return &clusterv1JobView
 }
 
@@ -1893,6 +1824,7 @@ func ScheduleViewFromProto(source *v1.ScheduleView) api.ScheduleView {
 		apiScheduleView.User = (*source).User
 		apiScheduleView.Queue = (*source).Queue
 		apiScheduleView.Kind = model.Kind((*source).Kind)
+		apiScheduleView.DeployMode = api.DeployMode((*source).DeployMode)
 		apiScheduleView.Cron = (*source).Cron
 		apiScheduleView.TimeZone = (*source).TimeZone
 		apiScheduleView.Paused = (*source).Paused
@@ -1918,6 +1850,7 @@ func ScheduleViewToProto(source api.ScheduleView) *v1.ScheduleView {
 	clusterv1ScheduleView.User = source.User
 	clusterv1ScheduleView.Queue = source.Queue
 	clusterv1ScheduleView.Kind = string(source.Kind)
+	clusterv1ScheduleView.DeployMode = string(source.DeployMode)
 	clusterv1ScheduleView.Cron = source.Cron
 	clusterv1ScheduleView.TimeZone = source.TimeZone
 	clusterv1ScheduleView.Paused = source.Paused
@@ -2451,7 +2384,8 @@ func WhyFromProto(source *v1.WhyView) api.Why {
 		apiWhy.Version = decodeInt((*source).Version)
 		apiWhy.Staleness = StalenessFromProto((*source).Staleness)
 		apiWhy.ID = (*source).Id
-		apiWhy.Kind = api.WhyKind((*source).Kind)
+		apiWhy.Kind = model.Kind((*source).Kind)
+		apiWhy.DeployMode = api.DeployMode((*source).DeployMode)
 		apiWhy.Name = (*source).Name
 		apiWhy.User = (*source).User
 		apiWhy.Queue = (*source).Queue
@@ -2536,6 +2470,7 @@ func WhyToProto(source api.Why) *v1.WhyView {
 	clusterv1WhyView.Staleness = StalenessToProto(source.Staleness)
 	clusterv1WhyView.Id = source.ID
 	clusterv1WhyView.Kind = string(source.Kind)
+	clusterv1WhyView.DeployMode = string(source.DeployMode)
 	clusterv1WhyView.Name = source.Name
 	clusterv1WhyView.User = source.User
 	clusterv1WhyView.Queue = source.Queue
@@ -2899,7 +2834,7 @@ func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerV
 	var clusterv1ConnectServerView v1.ConnectServerView
 	clusterv1ConnectServerView.User = source.User
 	clusterv1ConnectServerView.Own = source.Own
-	clusterv1ConnectServerView.Driver = string(source.Driver)
+	clusterv1ConnectServerView.Job = string(source.Job)
 	clusterv1ConnectServerView.State = string(source.State)
 	clusterv1ConnectServerView.Queue = source.Queue
 	clusterv1ConnectServerView.SubmittedAt = source.SubmittedAt
@@ -2956,7 +2891,7 @@ func apiJobSpecViewToPClusterv1JobSpecView(source api.JobSpecView) *v1.JobSpecVi
 	clusterv1JobSpecView.Queue = source.Queue
 	clusterv1JobSpecView.MinExecutors = encodeInt(source.MinExecutors)
 	clusterv1JobSpecView.Prefer = source.Prefer
-	clusterv1JobSpecView.Driver = modelJobIDToString(source.Driver)
+	clusterv1JobSpecView.Parent = string(source.Parent)
 	clusterv1JobSpecView.DriverAddr = source.DriverAddr
 	clusterv1JobSpecView.UiUrl = source.UIURL
 	clusterv1JobSpecView.Sizing = source.Sizing
@@ -3339,60 +3274,22 @@ func pApiBatchViewToPClusterv1BatchView(source *api.BatchView) *v1.BatchView {
 	return pClusterv1BatchView
 }
 
-func pApiDriverViewToPClusterv1DriverView(source *api.DriverView) *v1.DriverView {
-	var pClusterv1DriverView *v1.DriverView
+func pApiDriverProcessToPClusterv1DriverProcess(source *api.DriverProcess) *v1.DriverProcess {
+	var pClusterv1DriverProcess *v1.DriverProcess
 	if source != nil {
-		var clusterv1DriverView v1.DriverView
-		clusterv1DriverView.Version = encodeInt((*source).Version)
-		clusterv1DriverView.Id = modelJobIDToString((*source).ID)
-		clusterv1DriverView.Name = (*source).Name
-		clusterv1DriverView.User = (*source).User
-		clusterv1DriverView.State = string((*source).State)
-		clusterv1DriverView.Active = (*source).Active
-		clusterv1DriverView.Terminal = (*source).Terminal
-		clusterv1DriverView.Reason = (*source).Reason
-		clusterv1DriverView.ExitCode = encodeInt((*source).ExitCode)
-		clusterv1DriverView.Attempt = encodeInt((*source).Attempt)
-		clusterv1DriverView.Worker = string((*source).Worker)
-		clusterv1DriverView.Cores = encodeInt((*source).Cores)
-		clusterv1DriverView.MemoryMib = (*source).MemoryMiB
-		clusterv1DriverView.Overhead = apiOverheadViewToPClusterv1Overhead((*source).Overhead)
-		clusterv1DriverView.Resources = apiCountsToMapStringInt64((*source).Resources)
-		clusterv1DriverView.Supervise = (*source).Supervise
-		clusterv1DriverView.ProcessView = apiProcessViewToPClusterv1ProcessView((*source).ProcessView)
-		clusterv1DriverView.Failures = encodeInt((*source).Failures)
-		clusterv1DriverView.BackoffLeftMs = (*source).BackoffLeftMs
-		clusterv1DriverView.QueuePosition = encodeInt((*source).QueuePosition)
-		clusterv1DriverView.Command = (*source).Command
-		clusterv1DriverView.SubmittedAt = (*source).SubmittedAt
-		clusterv1DriverView.StartedAt = (*source).StartedAt
-		clusterv1DriverView.EndedAt = (*source).EndedAt
-		if (*source).Attempts != nil {
-			clusterv1DriverView.Attempts = make([]*v1.ExecutorView, len((*source).Attempts))
-			for i := 0; i < len((*source).Attempts); i++ {
-				clusterv1DriverView.Attempts[i] = ExecutorViewToProto((*source).Attempts[i])
-			}
-		}
-		if (*source).Apps != nil {
-			clusterv1DriverView.Apps = make([]string, len((*source).Apps))
-			for j := 0; j < len((*source).Apps); j++ {
-				clusterv1DriverView.Apps[j] = modelJobIDToString((*source).Apps[j])
-			}
-		}
-		clusterv1DriverView.ChangeIndex = (*source).ChangeIndex
-		clusterv1DriverView.Evicted = (*source).Evicted
-		clusterv1DriverView.CoreMs = (*source).CoreMs
-		clusterv1DriverView.MemoryMibMs = (*source).MemoryMiBMs
-		clusterv1DriverView.WorkerName = (*source).WorkerName
-		clusterv1DriverView.Queue = (*source).Queue
-		clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint((*source).Footprint)
-		clusterv1DriverView.HistoryUrl = (*source).HistoryURL
-		clusterv1DriverView.Used = apiUsedViewToPClusterv1UsedView((*source).Used)
-		clusterv1DriverView.MainClass = (*source).MainClass
-		clusterv1DriverView.EvictedAttempts = encodeInt((*source).EvictedAttempts)
-		pClusterv1DriverView = &clusterv1DriverView
+		var clusterv1DriverProcess v1.DriverProcess
+		clusterv1DriverProcess.Worker = string((*source).Worker)
+		clusterv1DriverProcess.WorkerName = (*source).WorkerName
+		clusterv1DriverProcess.Cores = encodeInt((*source).Cores)
+		clusterv1DriverProcess.MemoryMib = (*source).MemoryMiB
+		clusterv1DriverProcess.Overhead = apiOverheadViewToPClusterv1Overhead((*source).Overhead)
+		clusterv1DriverProcess.Resources = apiCountsToMapStringInt64((*source).Resources)
+		clusterv1DriverProcess.Command = (*source).Command
+		clusterv1DriverProcess.MainClass = (*source).MainClass
+		clusterv1DriverProcess.CoreMs = (*source).CoreMs
+		pClusterv1DriverProcess = &clusterv1DriverProcess
 	}
-	return pClusterv1DriverView
+	return pClusterv1DriverProcess
 }
 
 func pApiUsageJobToPClusterv1UsageJob(source *api.UsageJob) *v1.UsageJob {
@@ -3526,8 +3423,8 @@ func pClusterv1ConnectServerViewToApiConnectServerView(source *v1.ConnectServerV
 	if source != nil {
 		apiConnectServerView.User = (*source).User
 		apiConnectServerView.Own = (*source).Own
-		apiConnectServerView.Driver = model.JobID((*source).Driver)
-		apiConnectServerView.State = driverstate.State((*source).State)
+		apiConnectServerView.Job = model.JobID((*source).Job)
+		apiConnectServerView.State = model.JobState((*source).State)
 		apiConnectServerView.Queue = (*source).Queue
 		apiConnectServerView.SubmittedAt = (*source).SubmittedAt
 		apiConnectServerView.Wait = pClusterv1WaitViewToPApiWaitView((*source).Wait)
@@ -3546,60 +3443,22 @@ func pClusterv1DemandViewToApiDemandView(source *v1.DemandView) api.DemandView {
 	return apiDemandView
 }
 
-func pClusterv1DriverViewToPApiDriverView(source *v1.DriverView) *api.DriverView {
-	var pApiDriverView *api.DriverView
+func pClusterv1DriverProcessToPApiDriverProcess(source *v1.DriverProcess) *api.DriverProcess {
+	var pApiDriverProcess *api.DriverProcess
 	if source != nil {
-		var apiDriverView api.DriverView
-		apiDriverView.Version = decodeInt((*source).Version)
-		apiDriverView.ID = model.JobID((*source).Id)
-		apiDriverView.Name = (*source).Name
-		apiDriverView.User = (*source).User
-		apiDriverView.Queue = (*source).Queue
-		apiDriverView.State = driverstate.State((*source).State)
-		apiDriverView.Active = (*source).Active
-		apiDriverView.Terminal = (*source).Terminal
-		apiDriverView.Reason = (*source).Reason
-		apiDriverView.ExitCode = decodeInt((*source).ExitCode)
-		apiDriverView.Attempt = decodeInt((*source).Attempt)
-		apiDriverView.Worker = model.WorkerID((*source).Worker)
-		apiDriverView.WorkerName = (*source).WorkerName
-		apiDriverView.Cores = decodeInt((*source).Cores)
-		apiDriverView.MemoryMiB = (*source).MemoryMib
-		apiDriverView.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
-		apiDriverView.Resources = decodeCounts((*source).Resources)
-		apiDriverView.Supervise = (*source).Supervise
-		apiDriverView.ProcessView = ProcessViewFromProto((*source).ProcessView)
-		apiDriverView.Failures = decodeInt((*source).Failures)
-		apiDriverView.BackoffLeftMs = (*source).BackoffLeftMs
-		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
-		apiDriverView.Command = (*source).Command
-		apiDriverView.MainClass = (*source).MainClass
-		apiDriverView.SubmittedAt = (*source).SubmittedAt
-		apiDriverView.StartedAt = (*source).StartedAt
-		apiDriverView.EndedAt = (*source).EndedAt
-		if (*source).Attempts != nil {
-			apiDriverView.Attempts = make([]api.ExecutorView, len((*source).Attempts))
-			for i := 0; i < len((*source).Attempts); i++ {
-				apiDriverView.Attempts[i] = ExecutorViewFromProto((*source).Attempts[i])
-			}
-		}
-		if (*source).Apps != nil {
-			apiDriverView.Apps = make([]model.JobID, len((*source).Apps))
-			for j := 0; j < len((*source).Apps); j++ {
-				apiDriverView.Apps[j] = model.JobID((*source).Apps[j])
-			}
-		}
-		apiDriverView.ChangeIndex = (*source).ChangeIndex
-		apiDriverView.Evicted = (*source).Evicted
-		apiDriverView.CoreMs = (*source).CoreMs
-		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
-		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
-		apiDriverView.HistoryURL = (*source).HistoryUrl
-		apiDriverView.EvictedAttempts = decodeInt((*source).EvictedAttempts)
-		apiDriverView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
-		pApiDriverView = &apiDriverView
+		var apiDriverProcess api.DriverProcess
+		apiDriverProcess.Worker = model.WorkerID((*source).Worker)
+		apiDriverProcess.WorkerName = (*source).WorkerName
+		apiDriverProcess.Cores = decodeInt((*source).Cores)
+		apiDriverProcess.MemoryMiB = (*source).MemoryMib
+		apiDriverProcess.Overhead = pClusterv1OverheadToApiOverheadView((*source).Overhead)
+		apiDriverProcess.Resources = decodeCounts((*source).Resources)
+		apiDriverProcess.Command = (*source).Command
+		apiDriverProcess.MainClass = (*source).MainClass
+		apiDriverProcess.CoreMs = (*source).CoreMs
+		pApiDriverProcess = &apiDriverProcess
 	}
-	return pApiDriverView
+	return pApiDriverProcess
 }
 
 func pClusterv1ExecutorHelloToPWireExecutorHello(source *v1.ExecutorHello) *wire.ExecutorHello {
@@ -4209,7 +4068,7 @@ func pWireExecutorHelloToPClusterv1ExecutorHello(source *wire.ExecutorHello) *v1
 	var pClusterv1ExecutorHello *v1.ExecutorHello
 	if source != nil {
 		var clusterv1ExecutorHello v1.ExecutorHello
-		clusterv1ExecutorHello.App = modelJobIDToString((*source).App)
+		clusterv1ExecutorHello.App = string((*source).App)
 		clusterv1ExecutorHello.Executor = encodeExecutorID((*source).Executor)
 		clusterv1ExecutorHello.Secret = encodeSecret((*source).Secret)
 		clusterv1ExecutorHello.Cores = encodeInt((*source).Cores)

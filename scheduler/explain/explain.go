@@ -111,7 +111,7 @@ func New(v View, opt Options) *Explainer {
 }
 
 // Job explains a job. A cluster-mode driver waits while it or one of its applications does. The fields Version,
-// Staleness and Position are left to the caller.
+// Staleness, Kind, DeployMode and Position are left to the caller.
 func (x *Explainer) Job(j *model.Job) api.Why {
 	why := x.job(j)
 	if !advisesOnHeap(why) {
@@ -125,12 +125,12 @@ func (x *Explainer) Job(j *model.Job) api.Why {
 
 func (x *Explainer) job(j *model.Job) api.Why {
 	out := api.Why{
-		ID: string(j.ID), Kind: api.WhyApp, Name: j.Spec.Name, State: string(j.Outcome()),
+		ID: string(j.ID), Name: j.Spec.Name, State: string(j.Outcome()),
 		User: j.Spec.User, Queue: j.Spec.QueueName(),
 		Reasons: []api.WhyReason{}, Cores: j.CoresGranted, SubmittedAt: model.RFC3339(j.SubmittedWall),
 	}
 	if j.IsDriver() {
-		out.Kind, out.Wanted = api.WhyDriver, 1
+		out.Wanted = 1
 	} else {
 		out.Wanted, out.Live = totalsOnceStopped(j)
 	}

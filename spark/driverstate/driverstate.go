@@ -1,6 +1,9 @@
 package driverstate
 
-import "github.com/hearthd/hearth/model"
+import (
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
 
 // State is the state of a driver as Spark's clients know it.
 type State string
@@ -41,8 +44,13 @@ func Of(d *model.Job) State {
 	return State(d.State) // the others have the names of job states
 }
 
-// Terminal reports whether s is a final state.
-func (s State) Terminal() bool { return s == Finished || s == Failed || s == Killed || s == Error }
+// OfView is Of for the view of a job in cluster mode.
+func OfView(job *api.JobView) State {
+	return Of(&model.Job{
+		Spec:  model.JobSpec{Kind: model.KindDriver},
+		State: job.State, Attempt: job.Attempt, Killing: job.Killing, Errored: job.Errored,
+	})
+}
 
 // Queued reports whether the driver waits to be placed.
 func (s State) Queued() bool { return s == Submitted || s == Relaunching }

@@ -24,7 +24,7 @@ func TestOf_DerivesEveryStateFromTheJob(t *testing.T) {
 		d := drivers[want]
 		d.Spec.Kind = model.KindDriver
 		got := Of(&d)
-		if got != want || got.Terminal() != d.State.Terminal() || got.Queued() != d.Queued() {
+		if got != want || got.Queued() != d.Queued() {
 			t.Errorf("%s job: got %s (terminal %t, queued %t), want %s", d.State, got, got.Terminal(), got.Queued(), want)
 		}
 	}

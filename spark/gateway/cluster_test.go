@@ -12,7 +12,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/submit"
@@ -36,11 +35,11 @@ func (f *fakeDrivers) SubmitJobWithID(_ context.Context, _ string, spec model.Jo
 }
 
 func (f *fakeDrivers) Job(context.Context, api.JobRequest) (api.JobView, error) {
-	driver := api.DriverView{ID: driverID, State: driverstate.Failed, Reason: "exit code 3"}
+	driver := api.JobView{ID: driverID, State: model.JobFailed, Driver: &api.DriverProcess{}, Reason: "exit code 3"}
 	if f.killed {
-		driver = api.DriverView{ID: driverID, State: driverstate.Killed, Reason: "killed by ann", Worker: "w1"}
+		driver = api.JobView{ID: driverID, State: model.JobKilled, Reason: "killed by ann", Driver: &api.DriverProcess{Worker: "w1"}}
 	}
-	return api.JobView{ID: driverID, ClusterDriver: &driver}, f.err
+	return driver, f.err
 }
 
 func (f *fakeDrivers) KillJob(context.Context, model.JobID, string) error { return f.err }

@@ -35,7 +35,7 @@ const (
 
 // fakeCluster has one driver, and records the calls that reach it.
 type fakeCluster struct {
-	driver api.DriverView
+	driver api.JobView
 	err    error
 	calls  []string
 	token  model.Secret
@@ -52,7 +52,7 @@ func (c *fakeCluster) Job(_ context.Context, req api.JobRequest) (api.JobView, e
 	if !req.Strong || !req.RecordOnly {
 		return api.JobView{}, errors.New("a poll must ask the leader, and must not describe the executors")
 	}
-	return api.JobView{ID: c.driver.ID, ClusterDriver: &c.driver}, c.err
+	return c.driver, c.err
 }
 
 func (c *fakeCluster) KillJob(_ context.Context, id model.JobID, _ string) error {
@@ -166,7 +166,10 @@ func TestStatus_UsesSparkStates(t *testing.T) {
 		driverstate.Finished: "\"FINISHED\",\n  \"serverSparkVersion",
 		driverstate.Failed:   "\"FAILED\",\n  \"message\" : \"Exception from the cluster:\\nexit code 3\"",
 	} {
-		c := fakeCluster{driver: api.DriverView{ID: driverID, State: state, Worker: "w1", Reason: "exit code 3"}}
+		c := fakeCluster{driver: api.JobView{ID: driverID, State: model.JobState(state), Driver: &api.DriverProcess{Worker: "w1"}, Reason: "exit code 3"}}
+		if state == driverstate.Killing {
+			c.driver.State, c.driver.Killing = model.JobRunning, true
+		}
 		if got := do(t, c.handler(), "GET status/"+driverID+"/", "").Body.String(); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s in it", state, got, want)
 		}
@@ -205,7 +208,7 @@ func TestHandler_Responses(t *testing.T) {
 		{"POST create", minimal + `, "sparkProperties": {"spark.ssl.keyPassword": "x"}}`, nil, 200, "spark-env.sh", "submit"},
 		{"POST create", minimal + "}", model.ErrOutcomeUnknown, 503, "outcome unknown", "submit"},
 	} {
-		c := fakeCluster{err: tc.err, driver: api.DriverView{ID: driverID, State: driverstate.Finished}}
+		c := fakeCluster{err: tc.err, driver: api.JobView{ID: driverID, State: model.JobFinished, Driver: &api.DriverProcess{}}}
 		w := do(t, c.handler(), tc.request, tc.body)
 		body, calls := w.Body.String(), strings.Join(c.calls, ", ")
 		if w.Code != tc.code || !strings.Contains(body, tc.want) || calls != tc.call {

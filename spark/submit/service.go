@@ -151,7 +151,7 @@ func (r Request) requestID(token model.Secret, sender string) (string, error) {
 // Status asks the leader for a driver's status. A replica could miss a new driver, which clients
 // treat as a failed job. The error for an unknown driver wraps model.ErrNotFound.
 func (s Service) Status(ctx context.Context, token model.Secret, id string) (Status, error) {
-	var v api.DriverView
+	var v api.JobView
 	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.JobID) error {
 		job, err := c.Job(ctx, api.JobRequest{ID: string(id), Strong: true, RecordOnly: true})
 		if err != nil {
@@ -160,14 +160,15 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 		if job.ID != id { // Hearth accepts a prefix, but Spark does not
 			return fmt.Errorf("%w: driver %s", model.ErrNotFound, id)
 		}
-		v = *job.ClusterDriver
+		v = job
 		return nil
 	})
 	if err != nil {
 		return Status{}, err
 	}
-	status := Status{State: string(v.State)}
-	switch v.State {
+	state := driverstate.OfView(&v)
+	status := Status{State: string(state)}
+	switch state {
 	case driverstate.Running, driverstate.Killing: // Spark has no KILLING
 		status.State = string(driverstate.Running)
 	case driverstate.Failed, driverstate.Error:
@@ -176,8 +177,8 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 		status.KillReason = v.Reason
 	case driverstate.Submitted, driverstate.Relaunching, driverstate.Finished:
 	}
-	if v.Worker != "" && !v.State.Queued() {
-		status.Worker, status.WorkerAddr = v.Worker, s.WorkerAddr(v.Worker)
+	if v.Driver.Worker != "" && !state.Queued() {
+		status.Worker, status.WorkerAddr = v.Driver.Worker, s.WorkerAddr(v.Driver.Worker)
 	}
 	return status, nil
 }

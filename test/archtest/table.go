@@ -1,10 +1,5 @@
 package archtest
 
-import (
-	"maps"
-	"slices"
-)
-
 // ModulePath is the import path of this module.
 const ModulePath = "github.com/hearthd/hearth"
 
@@ -63,7 +58,7 @@ func HearthRules() Rules {
 		Layers: layers(),
 		Pairs: append(workDirPairs(), []Pair{
 			{"api", "model", "views show domain types"},
-			{"api", "spark/driverstate", "views show the states that Standalone has for a driver"},
+			{"spark/driverstate", "api", "Spark's endpoints derive the states from a job's view"},
 			{"spark/driverstate", "model", "the states derive from the job's record"},
 			{"spark/sparkconf", "model", "the secrets of a job are one of the lists that merge"},
 			{"model", "internal/safetext", "names and reasons are safe to display"},
@@ -347,7 +342,7 @@ func bans() []Ban {
 
 		{"scheduler/...", []string{"time", "math/rand/...", "crypto/rand"}, true, "the same view must give the same plan; the view carries flags, never times"},
 		{"scheduler/...", []string{"os/...", "net/...", "sync/...", "log/...", "github.com/hashicorp/go-hclog"}, true, "planning has no side effects"},
-		{"scheduler/...", sparkExceptStates(), false, "it knows Spark only by the labels in model, and by the states that views show"},
+		{"scheduler/...", []string{"spark/..."}, false, "it knows Spark only by the labels in model"},
 		{
 			"scheduler/...",
 			[]string{"fsm/...", "github.com/hashicorp/raft/...", "google.golang.org/grpc/..."},
@@ -363,6 +358,10 @@ func bans() []Ban {
 			[]string{"fsm/...", "raftnode/...", "scheduler/...", "gossip", "masterd/...", "workerd/..."},
 			false, "Spark support uses a cluster only through its client",
 		},
+
+		{"api/...", []string{"spark/..."}, false, "a job has one state, and Spark support builds on the views"},
+		{"rpc/...", []string{"spark/driverstate"}, false, "only Spark's endpoints use Standalone's states"},
+		{"cmd/internal/cli/...", []string{"spark/driverstate"}, true, "only Spark's endpoints use Standalone's states"},
 
 		{"web/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "gossip"}, false, "the web UI, JSON API, CLI and metrics share the same view types"},
 
@@ -380,13 +379,6 @@ func bans() []Ban {
 		{"cmd/internal/cli/...", []string{"fsm/...", "raftnode/...", "scheduler/..."}, true, "commands do not use master internals"},
 		{"cmd/hearth", []string{"fsm/...", "raftnode/...", "scheduler/..."}, true, "main only calls cli.Main"},
 	}
-}
-
-// sparkExceptStates lists the packages in spark other than spark/driverstate, which api imports.
-func sparkExceptStates() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(layers())), func(name string) bool {
-		return !matches("spark/...", name) || name == "spark/driverstate"
-	})
 }
 
 func exclusives() []Exclusive {

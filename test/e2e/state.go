@@ -245,14 +245,14 @@ func (c *Cluster) AwaitIdle(t testing.TB) {
 }
 
 // Driver returns the status of a cluster-mode driver.
-func (c *Cluster) Driver(t testing.TB, id string) api.DriverView {
+func (c *Cluster) Driver(t testing.TB, id string) api.JobView {
 	t.Helper()
 	var v api.JobView
 	c.Run(t, "job", "show", id, "-o", "json").WantCode(t, 0).Decode(t, &v)
-	if v.ClusterDriver == nil {
+	if v.Driver == nil {
 		t.Fatalf("job %s has no cluster-mode driver: %+v", id, v)
 	}
-	return *v.ClusterDriver
+	return v
 }
 
 // AwaitAttempt waits until the given attempt of a driver is running.

@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e/history"
 )
 
@@ -69,7 +68,7 @@ func AppRecords(ctx context.Context, master JobReader, req api.JobsRequest) (api
 	}
 	var apps []api.JobView
 	for _, job := range list.Jobs {
-		if job.ClusterDriver == nil {
+		if job.Driver == nil {
 			apps = append(apps, job)
 			continue
 		}
@@ -77,7 +76,7 @@ func AppRecords(ctx context.Context, master JobReader, req api.JobsRequest) (api
 		if err != nil {
 			return list, err
 		}
-		for _, id := range driver.ClusterDriver.Apps {
+		for _, id := range driver.Apps {
 			app, err := master.Job(ctx, api.JobRequest{ID: string(id), RecordOnly: true})
 			if err != nil {
 				return list, err
@@ -198,8 +197,8 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 		return err.Error()
 	}
 	for _, job := range drivers.Jobs {
-		x := job.ClusterDriver
-		if x == nil || x.State != driverstate.Running {
+		x := job.Driver
+		if x == nil || job.State != model.JobRunning || job.Killing {
 			continue
 		}
 		d := derived[x.Worker]

@@ -21,7 +21,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/support/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/wire"
@@ -157,7 +156,7 @@ func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
 			r.want("describe", errors.Join(jobErr, waitErr), nil)
 			views = append(views, why, job, waited)
 		}
-		data, err := json.Marshal(views) // unlike fmt, it follows ClusterDriver
+		data, err := json.Marshal(views) // unlike fmt, it follows Driver
 		r.want("encode", err, nil)
 		if text := string(data); strings.Contains(text, "private") || !strings.Contains(text, "own reason") {
 			t.Errorf("want only the driver's own reason in: %s", text)
@@ -180,7 +179,7 @@ func TestSimPrivilege_DriverNeitherSubmitsNorKillsDrivers(t *testing.T) {
 		r.want("kill all drivers", driver.KillDrivers(ctx, ""), model.ErrRejected)
 
 		running, err := r.ann.Jobs(ctx, api.JobsRequest{State: model.JobRunning})
-		running.Jobs = slices.DeleteFunc(running.Jobs, func(job api.JobView) bool { return job.ClusterDriver.State != driverstate.Running })
+		running.Jobs = slices.DeleteFunc(running.Jobs, func(job api.JobView) bool { return job.Killing })
 		if err != nil || len(running.Jobs) != 2 {
 			t.Errorf("got %d running drivers (error %v), want 2", len(running.Jobs), err)
 		}
@@ -219,9 +218,9 @@ func TestSimPrivilege_SubmissionIDCoversOnlyItsDriver(t *testing.T) {
 		for _, merge := range []bool{false, true} {
 			got, err := holder.Job(ctx, api.JobRequest{ID: id, RecordOnly: !merge})
 			r.want("status", err, nil)
-			want := api.JobView{Version: api.ViewVersion, ID: own.Job, ClusterDriver: got.ClusterDriver}
-			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" || got.ClusterDriver.State != driverstate.Running {
-				t.Errorf("got %+v, want only the view of a running driver (-want +got):\n%s", got.ClusterDriver, diff)
+			want := api.JobView{Version: api.ViewVersion, ID: own.Job, State: model.JobRunning, Attempt: 1, Driver: &api.DriverProcess{Worker: got.Driver.Worker}}
+			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+				t.Errorf("got %+v, want only the view of a running driver (-want +got):\n%s", got.Driver, diff)
 			}
 			for _, text := range []string{string(other.Job), string(app.Job), id[:len(id)-1], spec.Name, ""} {
 				_, err := holder.Job(ctx, api.JobRequest{ID: text, RecordOnly: !merge})

@@ -18,7 +18,6 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/test/support/sparktest"
@@ -300,7 +299,7 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client, id string, key model.Secret) {
 	t.Helper()
 	view, err := operator.Job(t.Context(), api.JobRequest{ID: id, RecordOnly: true})
-	if err != nil || view.ClusterDriver.State != driverstate.Killed {
+	if err != nil || view.State != model.JobKilled {
 		t.Errorf("got driver %+v (error %v), want it KILLED", view, err)
 	}
 	if err := operator.KillJob(t.Context(), model.JobID(id), ""); err != nil {

@@ -60,7 +60,7 @@ func (c *Cluster) startOperator(s Survivors) (stop func()) {
 	killExecutor := func(ctx context.Context) {
 		id := s.singleton
 		list, _ := cl.Jobs(ctx, api.JobsRequest{}) // an error leaves it empty
-		apps := slices.DeleteFunc(list.Jobs, func(job api.JobView) bool { return job.ClusterDriver != nil })
+		apps := slices.DeleteFunc(list.Jobs, func(job api.JobView) bool { return job.Driver != nil })
 		if len(apps) > 0 && rnd.Intn(2) == 0 {
 			id = apps[rnd.Intn(len(apps))].ID
 		}

@@ -108,8 +108,8 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 			if job.Evicted != (phase == "evicted") || job.EndedExecutors[model.CauseKill] != len(ways)+1 {
 				t.Errorf("%s: got evicted %t and exits %v", phase, job.Evicted, job.EndedExecutors)
 			}
-			if diff := cmp.Diff([]model.JobID{first}, job.ClusterDriver.Apps); diff != "" || job.CoreMs <= job.ClusterDriver.CoreMs {
-				t.Errorf("%s: the job has %d core-ms, and its driver is %+v", phase, job.CoreMs, job.ClusterDriver)
+			if diff := cmp.Diff([]model.JobID{first}, job.Apps); diff != "" || job.CoreMs <= job.Driver.CoreMs {
+				t.Errorf("%s: the job has %d core-ms, and its driver is %+v", phase, job.CoreMs, job.Driver)
 			}
 			totals = append(totals, job.CoreMs)
 			for _, name := range []string{"etl.py", "etl"} {
@@ -160,12 +160,12 @@ func TestSimJob_WhatADriverSubmitsIsAJobOfItsOwn(t *testing.T) {
 		web := submit(testcluster.Sleepers("", 1), "web", "sleep", "forever")
 		s.want("wait --timeout 1m broken", 3)
 		rows := runJSON[api.JobsResponse](s, "job", "list", "--all", "--state", "failed").Jobs
-		if len(rows) != 1 || string(rows[0].ID) != failed || rows[0].Driver != driver {
+		if len(rows) != 1 || string(rows[0].ID) != failed || rows[0].Parent != driver {
 			t.Errorf("got the history %+v, want the failed batch job with its driver", rows)
 		}
 		s.c.Running(model.JobID(web), 1, 10*time.Second)
 		jobs := runJSON[api.JobsResponse](s, "job", "list").Jobs
-		if len(jobs) != 3 || jobs[0].Allocated.Cores != 1 || len(jobs[0].ClusterDriver.Apps) != 0 {
+		if len(jobs) != 3 || jobs[0].Allocated.Cores != 1 || len(jobs[0].Apps) != 0 {
 			t.Errorf("got %+v, want the driver on its own, a batch job and a service", jobs)
 		}
 		s.want("job show web", 0, web+"  web  RUNNING", string(driver))
@@ -211,12 +211,12 @@ func TestSimJob_SupervisedDriverThatKeepsFailing(t *testing.T) {
 		last := s.registerFor(driver, 5, "etl", 1, "SIM_CRASH=1")
 		s.want("wait "+string(first), 1, cause, "failed 5 times")
 		job := runJSON[api.JobView](s, "wait", string(s.c.Submit(quickJob()))) // JSON needs exit code 0
-		if job.ClusterDriver != nil || job.State != model.JobFinished {
+		if job.Driver != nil || job.State != model.JobFinished {
 			t.Errorf("got %+v, want a finished job without a driver", job)
 		}
 		for range 2 {
 			job := runJSON[api.JobView](s, "job", "show", string(second))
-			if diff := cmp.Diff([]model.JobID{first, second, last}, job.ClusterDriver.Apps); diff != "" {
+			if diff := cmp.Diff([]model.JobID{first, second, last}, job.Apps); diff != "" {
 				t.Errorf("applications (-want +got):\n%s", diff)
 			}
 			if job.Crashing || job.State != model.JobFailed || strings.Count(job.Reason, cause) != 1 {
@@ -313,7 +313,7 @@ func TestSimJob_JSONIsAlwaysTheJob(t *testing.T) {
 			"wait -o json etl", "job show -o json etl", "spark submit -o json --status etl", "rerun -o json --detach etl",
 		} {
 			var job api.JobView
-			if err := json.Unmarshal([]byte(s.match(line, 0)), &job); err != nil || job.Kind != model.KindDriver || job.ClusterDriver == nil {
+			if err := json.Unmarshal([]byte(s.match(line, 0)), &job); err != nil || job.DeployMode != api.DeployCluster || job.Driver == nil {
 				t.Errorf("%s: got %+v, %v; want a job with its driver", line, job, err)
 			}
 		}
@@ -399,9 +399,9 @@ func TestSimJob_ReasonsNameTheWorker(t *testing.T) {
 func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
 	runJobs(t, func(t *testing.T, s *simCLI) {
 		job := runJSON[api.JobView](s, "job", "show", string(s.startDriver("etl", 0, "sleep", "forever")))
-		got := []int{job.ExitCode, job.ClusterDriver.ExitCode, job.ClusterDriver.Attempts[0].ExitCode}
-		if diff := cmp.Diff([]int{-1, -1, -1}, got); diff != "" {
-			t.Errorf("exit codes of the job, the driver and the attempt (-want +got):\n%s", diff)
+		got := []int{job.ExitCode, job.Attempts[0].ExitCode}
+		if diff := cmp.Diff([]int{-1, -1}, got); diff != "" {
+			t.Errorf("exit codes of the job and the attempt (-want +got):\n%s", diff)
 		}
 	})
 }

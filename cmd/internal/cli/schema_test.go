@@ -171,7 +171,7 @@ func TestJSON_NoNulls(t *testing.T) {
 		}
 	}
 	var b strings.Builder
-	merged := api.JobView{ClusterDriver: &api.DriverView{ID: "driver-1"}}
+	merged := api.JobView{Driver: &api.DriverProcess{}, ID: "driver-1"}
 	if err := cmdutil.PrintJSON(&b, api.JobsResponse{Jobs: []api.JobView{merged}}); err != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("a list with a driver in it: %v\n%s", err, b.String())
 	}

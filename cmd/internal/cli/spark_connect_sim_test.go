@@ -26,7 +26,7 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		wantServer := func(memoryMiB int64, properties ...string) {
 			t.Helper()
 			server := runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0]
-			d := runJSON[api.JobView](s, "job", "show", string(server.Driver)).ClusterDriver
+			d := runJSON[api.JobView](s, "job", "show", string(server.Job)).Driver
 			if d.MemoryMiB != memoryMiB || !slices.Equal(server.Properties, properties) || c.View().CountActiveDrivers() != 1 {
 				t.Errorf("got %+v with %d MiB, want one driver with %d MiB and %q", server, d.MemoryMiB, memoryMiB, properties)
 			}
@@ -37,7 +37,7 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect list", cmdutil.ExitOK, "STOPPED", "spark.a=1 spark.driver.memory=2g")
 		s.want("spark connect start", cmdutil.ExitOK, "server is driver-")
 		s.want("spark connect list", cmdutil.ExitOK, " WAITING ")
-		started := runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Driver
+		started := runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Job
 		s.want("spark connect start", cmdutil.ExitOK, "server is "+string(started))
 		wantServer(2048, "spark.a=1", "spark.driver.memory=2g")
 		s.want("spark connect restart -c spark.a= -c spark.b=2", cmdutil.ExitOK)
@@ -51,7 +51,7 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		for _, step := range [][2]string{{"--packages=org:pg:1", "org:pg:1,org:iceberg:1"}, {"--packages=", ""}, {"--unset=spark.jars.packages", "org:iceberg:1"}} {
 			flag, want := step[0], step[1]
 			s.want("spark connect restart "+flag, cmdutil.ExitOK)
-			d, _ := c.View().Job(runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Driver)
+			d, _ := c.View().Job(runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0].Job)
 			if got := d.Spec.SparkProperties["spark.jars.packages"]; got != want {
 				t.Errorf("with %s, got %q, want %q", flag, got, want)
 			}

@@ -181,12 +181,12 @@ func (s *simCLI) read() (found []record, err error) {
 		s.over[string(a.ID)] = a.Terminal && a.Cores == 0
 		job := runJSON[api.JobView](s, "job", "show", string(a.ID))
 		processes, table := job.Executors, s.run("job", "show", string(a.ID))
-		if d := job.ClusterDriver; d != nil {
-			processes = d.Attempts
-			if !strings.Contains(table, "\ndriver      "+string(d.State)+",") || d.Active != a.Active || d.Terminal != a.Terminal {
-				errs = append(errs, fmt.Errorf("driver %s is %s, its job is %s, and job show prints\n%s", d.ID, d.State, a.State, table))
+		if job.Driver != nil {
+			processes = job.Attempts
+			if strings.Contains(table, "\nkilling ") != job.Killing || job.State != a.State {
+				errs = append(errs, fmt.Errorf("job %s is listed as %s with killing %t, and job show prints\n%s", a.ID, a.State, job.Killing, table))
 			}
-			found = append(found, record{kind: kindDriver, id: string(d.ID), state: string(d.State)})
+			found = append(found, record{kind: kindDriver, id: string(job.ID), state: string(driverstate.OfView(&job))})
 		}
 		active, every := attemptRecords(processes)
 		note(active, every, withoutEnded(table, every), table)

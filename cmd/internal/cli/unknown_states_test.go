@@ -37,17 +37,11 @@ func (futureMaster) app(after uint64) api.JobView {
 }
 
 func (futureMaster) driver(after uint64) api.JobView {
-	v := api.DriverView{ID: futureDriver, Name: "job", State: "MOULTING", Active: true, Attempt: 1, ChangeIndex: 1}
+	v := api.JobView{ID: futureDriver, Name: "job", State: "HIBERNATING", Driver: &api.DriverProcess{}, Active: true, Attempt: 1, ChangeIndex: 1}
 	if after > 0 {
-		v.State, v.Active, v.Terminal, v.ExitCode, v.Reason, v.ChangeIndex = "FLOWN", false, true, 7, "grown up", 2
+		v.State, v.Active, v.Terminal, v.ExitCode, v.Reason, v.ChangeIndex = "MIGRATED", false, true, 7, "grown up", 2
 	}
-	state := model.JobState("HIBERNATING")
-	if v.Terminal {
-		state = "MIGRATED"
-	}
-	return api.JobView{
-		ID: v.ID, State: state, Active: v.Active, Terminal: v.Terminal, Reason: v.Reason, ChangeIndex: v.ChangeIndex, ClusterDriver: &v,
-	}
+	return v
 }
 
 func (futureMaster) DrainWorkers(_ context.Context, _ rpc.CallInfo, r api.DrainRequest) (api.DrainResponse, error) {

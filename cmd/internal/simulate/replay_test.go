@@ -121,8 +121,8 @@ func TestReplay_DriverKeepsItsOwnSize(t *testing.T) {
 	r := replayOn(t, "1x4x4g", `{"jobs":[
 		{"user":"bob","queue":"default","kind":"batch","submitted_at":"2026-01-01T00:00:01Z","core_ms":3000,
 			"footprint":{"peak_executors":1,"peak_cores":3,"peak_memory_mib":1024}},
-		{"user":"ann","queue":"default","kind":"driver","submitted_at":"2026-01-01T00:00:00Z","core_ms":130000,
-			"cluster_driver":{"core_ms":100000,"footprint":{"peak_cores":1,"peak_memory_mib":512}},
+		{"user":"ann","queue":"default","kind":"spark","submitted_at":"2026-01-01T00:00:00Z","core_ms":130000,
+			"driver":{"core_ms":100000,"cores":1,"memory_mib":512},
 			"footprint":{"peak_executors":1,"peak_cores":4,"peak_memory_mib":2560}}]}`, simulate.Options{})
 	wantWaits(t, r, 0, 9000)
 }

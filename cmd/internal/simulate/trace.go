@@ -192,23 +192,25 @@ func (t *Trace) addJob(name string, job api.JobView) error {
 	}
 	peak := job.Footprint
 	r := record{name: name, user: job.User, queue: job.Queue, kind: job.Kind, submitMs: submitted.UnixMilli()}
+	if job.Driver != nil {
+		r.kind = model.KindDriver
+	}
 	coreMs := job.CoreMs
 	// The totals include the driver, which is replayed beside its executors.
-	if d := job.ClusterDriver; d != nil && d.Footprint.PeakCores > 0 {
-		own := d.Footprint
+	if d := job.Driver; d != nil && d.Cores > 0 && peak.PeakCores > 0 {
 		driver := r
-		driver.processes, driver.cores, driver.memoryMiB = 1, own.PeakCores, max(1, own.PeakMemoryMiB)
-		driver.runMs = d.CoreMs / int64(own.PeakCores)
+		driver.processes, driver.cores, driver.memoryMiB = 1, d.Cores, max(1, d.MemoryMiB)
+		driver.runMs = d.CoreMs / int64(d.Cores)
 		t.add(driver)
-		peak.PeakCores -= own.PeakCores
-		peak.PeakMemoryMiB -= own.PeakMemoryMiB
+		peak.PeakCores -= d.Cores
+		peak.PeakMemoryMiB -= d.MemoryMiB
 		if peak.PeakExecutors == 0 || peak.PeakCores <= 0 {
 			return nil
 		}
 		r.name, r.kind = "executors of "+name, model.KindTasks
 		coreMs -= d.CoreMs
 	}
-	r.spark = job.Kind == model.KindSpark || job.ClusterDriver != nil
+	r.spark = job.Kind == model.KindSpark || job.Driver != nil
 	r.processes = max(1, peak.PeakExecutors)
 	r.cores, r.memoryMiB = peak.PeakCores/r.processes, max(1, peak.PeakMemoryMiB/int64(r.processes))
 	r.runMs = coreMs / int64(max(1, r.totalCores()))

@@ -2902,15 +2902,14 @@ type JobView struct {
 	// Only the history still has it, with at most its last executor.
 	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
-	CoreMs        int64       `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64       `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	Footprint     *Footprint  `protobuf:"bytes,43,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	HistoryUrl    string      `protobuf:"bytes,44,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	Overhead      *Overhead   `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
-	Allocated     *AmountView `protobuf:"bytes,45,opt,name=allocated,proto3" json:"allocated,omitempty"`
-	Used          *UsedView   `protobuf:"bytes,46,opt,name=used,proto3" json:"used,omitempty"`
-	ClusterDriver *DriverView `protobuf:"bytes,47,opt,name=cluster_driver,json=clusterDriver,proto3" json:"cluster_driver,omitempty"`
-	AppName       string      `protobuf:"bytes,48,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
+	CoreMs      int64       `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs int64       `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	Footprint   *Footprint  `protobuf:"bytes,43,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	HistoryUrl  string      `protobuf:"bytes,44,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
+	Overhead    *Overhead   `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	Allocated   *AmountView `protobuf:"bytes,45,opt,name=allocated,proto3" json:"allocated,omitempty"`
+	Used        *UsedView   `protobuf:"bytes,46,opt,name=used,proto3" json:"used,omitempty"`
+	AppName     string      `protobuf:"bytes,48,opt,name=app_name,json=appName,proto3" json:"app_name,omitempty"`
 	// A supervised driver or a service that keeps failing.
 	Crashing   bool     `protobuf:"varint,49,opt,name=crashing,proto3" json:"crashing,omitempty"`
 	Replaces   []string `protobuf:"bytes,80,rep,name=replaces,proto3" json:"replaces,omitempty"`
@@ -2923,8 +2922,20 @@ type JobView struct {
 	// Absent unless the job waits.
 	Wait             *WaitView `protobuf:"bytes,86,opt,name=wait,proto3" json:"wait,omitempty"`
 	ElasticExecutors bool      `protobuf:"varint,87,opt,name=elastic_executors,json=elasticExecutors,proto3" json:"elastic_executors,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	DeployMode       string    `protobuf:"bytes,100,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	// This field and the following ones are for jobs in cluster mode.
+	Driver    *DriverProcess  `protobuf:"bytes,101,opt,name=driver,proto3" json:"driver,omitempty"`
+	Supervise bool            `protobuf:"varint,102,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	Attempt   int64           `protobuf:"varint,103,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempts  []*ExecutorView `protobuf:"bytes,104,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	// The number of attempts whose records are gone. Not in a list.
+	EvictedAttempts int64    `protobuf:"varint,105,opt,name=evicted_attempts,json=evictedAttempts,proto3" json:"evicted_attempts,omitempty"`
+	BackoffLeftMs   int64    `protobuf:"varint,106,opt,name=backoff_left_ms,json=backoffLeftMs,proto3" json:"backoff_left_ms,omitempty"`
+	Killing         bool     `protobuf:"varint,107,opt,name=killing,proto3" json:"killing,omitempty"`
+	Errored         bool     `protobuf:"varint,108,opt,name=errored,proto3" json:"errored,omitempty"`
+	Apps            []string `protobuf:"bytes,109,rep,name=apps,proto3" json:"apps,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobView) Reset() {
@@ -3209,13 +3220,6 @@ func (x *JobView) GetUsed() *UsedView {
 	return nil
 }
 
-func (x *JobView) GetClusterDriver() *DriverView {
-	if x != nil {
-		return x.ClusterDriver
-	}
-	return nil
-}
-
 func (x *JobView) GetAppName() string {
 	if x != nil {
 		return x.AppName
@@ -3284,6 +3288,76 @@ func (x *JobView) GetElasticExecutors() bool {
 		return x.ElasticExecutors
 	}
 	return false
+}
+
+func (x *JobView) GetDeployMode() string {
+	if x != nil {
+		return x.DeployMode
+	}
+	return ""
+}
+
+func (x *JobView) GetDriver() *DriverProcess {
+	if x != nil {
+		return x.Driver
+	}
+	return nil
+}
+
+func (x *JobView) GetSupervise() bool {
+	if x != nil {
+		return x.Supervise
+	}
+	return false
+}
+
+func (x *JobView) GetAttempt() int64 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *JobView) GetAttempts() []*ExecutorView {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+func (x *JobView) GetEvictedAttempts() int64 {
+	if x != nil {
+		return x.EvictedAttempts
+	}
+	return 0
+}
+
+func (x *JobView) GetBackoffLeftMs() int64 {
+	if x != nil {
+		return x.BackoffLeftMs
+	}
+	return 0
+}
+
+func (x *JobView) GetKilling() bool {
+	if x != nil {
+		return x.Killing
+	}
+	return false
+}
+
+func (x *JobView) GetErrored() bool {
+	if x != nil {
+		return x.Errored
+	}
+	return false
+}
+
+func (x *JobView) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
 }
 
 // The short form of a WhyView.
@@ -3371,66 +3445,35 @@ func (x *WaitView) GetPosition() int64 {
 	return 0
 }
 
-type DriverView struct {
+type DriverProcess struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
-	Active        bool                   `protobuf:"varint,6,opt,name=active,proto3" json:"active,omitempty"`
-	Terminal      bool                   `protobuf:"varint,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
-	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	ExitCode      int64                  `protobuf:"zigzag64,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Attempt       int64                  `protobuf:"varint,10,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Worker        string                 `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
-	Cores         int64                  `protobuf:"varint,12,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,13,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Overhead      *Overhead              `protobuf:"bytes,35,opt,name=overhead,proto3" json:"overhead,omitempty"`
-	Resources     map[string]int64       `protobuf:"bytes,14,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Supervise     bool                   `protobuf:"varint,15,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	ProcessView   *ProcessView           `protobuf:"bytes,16,opt,name=process_view,json=processView,proto3" json:"process_view,omitempty"`
-	Failures      int64                  `protobuf:"varint,17,opt,name=failures,proto3" json:"failures,omitempty"`
-	BackoffLeftMs int64                  `protobuf:"varint,18,opt,name=backoff_left_ms,json=backoffLeftMs,proto3" json:"backoff_left_ms,omitempty"`
-	QueuePosition int64                  `protobuf:"varint,19,opt,name=queue_position,json=queuePosition,proto3" json:"queue_position,omitempty"`
-	Command       []string               `protobuf:"bytes,20,rep,name=command,proto3" json:"command,omitempty"`
-	SubmittedAt   string                 `protobuf:"bytes,21,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
-	StartedAt     string                 `protobuf:"bytes,22,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	EndedAt       string                 `protobuf:"bytes,23,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	Attempts      []*ExecutorView        `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
-	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
-	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	// Only the history still has it, with at most its last attempt.
-	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
-	// Allocation multiplied by time. Set once terminal.
-	CoreMs      int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	WorkerName  string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
-	Queue       string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
-	Footprint   *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
-	HistoryUrl  string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
-	Used        *UsedView  `protobuf:"bytes,48,opt,name=used,proto3" json:"used,omitempty"`
-	MainClass   string     `protobuf:"bytes,49,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
-	// The number of attempts whose records are gone. Not in a list.
-	EvictedAttempts int64 `protobuf:"varint,50,opt,name=evicted_attempts,json=evictedAttempts,proto3" json:"evicted_attempts,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Worker        string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	WorkerName    string                 `protobuf:"bytes,2,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	Cores         int64                  `protobuf:"varint,3,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib     int64                  `protobuf:"varint,4,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Overhead      *Overhead              `protobuf:"bytes,5,opt,name=overhead,proto3" json:"overhead,omitempty"`
+	Resources     map[string]int64       `protobuf:"bytes,6,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Command       []string               `protobuf:"bytes,7,rep,name=command,proto3" json:"command,omitempty"`
+	MainClass     string                 `protobuf:"bytes,8,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
+	CoreMs        int64                  `protobuf:"varint,9,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DriverView) Reset() {
-	*x = DriverView{}
+func (x *DriverProcess) Reset() {
+	*x = DriverProcess{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DriverView) String() string {
+func (x *DriverProcess) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DriverView) ProtoMessage() {}
+func (*DriverProcess) ProtoMessage() {}
 
-func (x *DriverView) ProtoReflect() protoreflect.Message {
+func (x *DriverProcess) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3442,266 +3485,70 @@ func (x *DriverView) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DriverView.ProtoReflect.Descriptor instead.
-func (*DriverView) Descriptor() ([]byte, []int) {
+// Deprecated: Use DriverProcess.ProtoReflect.Descriptor instead.
+func (*DriverProcess) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *DriverView) GetVersion() int64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
-func (x *DriverView) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *DriverView) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *DriverView) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *DriverView) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *DriverView) GetActive() bool {
-	if x != nil {
-		return x.Active
-	}
-	return false
-}
-
-func (x *DriverView) GetTerminal() bool {
-	if x != nil {
-		return x.Terminal
-	}
-	return false
-}
-
-func (x *DriverView) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *DriverView) GetExitCode() int64 {
-	if x != nil {
-		return x.ExitCode
-	}
-	return 0
-}
-
-func (x *DriverView) GetAttempt() int64 {
-	if x != nil {
-		return x.Attempt
-	}
-	return 0
-}
-
-func (x *DriverView) GetWorker() string {
+func (x *DriverProcess) GetWorker() string {
 	if x != nil {
 		return x.Worker
 	}
 	return ""
 }
 
-func (x *DriverView) GetCores() int64 {
-	if x != nil {
-		return x.Cores
-	}
-	return 0
-}
-
-func (x *DriverView) GetMemoryMib() int64 {
-	if x != nil {
-		return x.MemoryMib
-	}
-	return 0
-}
-
-func (x *DriverView) GetOverhead() *Overhead {
-	if x != nil {
-		return x.Overhead
-	}
-	return nil
-}
-
-func (x *DriverView) GetResources() map[string]int64 {
-	if x != nil {
-		return x.Resources
-	}
-	return nil
-}
-
-func (x *DriverView) GetSupervise() bool {
-	if x != nil {
-		return x.Supervise
-	}
-	return false
-}
-
-func (x *DriverView) GetProcessView() *ProcessView {
-	if x != nil {
-		return x.ProcessView
-	}
-	return nil
-}
-
-func (x *DriverView) GetFailures() int64 {
-	if x != nil {
-		return x.Failures
-	}
-	return 0
-}
-
-func (x *DriverView) GetBackoffLeftMs() int64 {
-	if x != nil {
-		return x.BackoffLeftMs
-	}
-	return 0
-}
-
-func (x *DriverView) GetQueuePosition() int64 {
-	if x != nil {
-		return x.QueuePosition
-	}
-	return 0
-}
-
-func (x *DriverView) GetCommand() []string {
-	if x != nil {
-		return x.Command
-	}
-	return nil
-}
-
-func (x *DriverView) GetSubmittedAt() string {
-	if x != nil {
-		return x.SubmittedAt
-	}
-	return ""
-}
-
-func (x *DriverView) GetStartedAt() string {
-	if x != nil {
-		return x.StartedAt
-	}
-	return ""
-}
-
-func (x *DriverView) GetEndedAt() string {
-	if x != nil {
-		return x.EndedAt
-	}
-	return ""
-}
-
-func (x *DriverView) GetAttempts() []*ExecutorView {
-	if x != nil {
-		return x.Attempts
-	}
-	return nil
-}
-
-func (x *DriverView) GetApps() []string {
-	if x != nil {
-		return x.Apps
-	}
-	return nil
-}
-
-func (x *DriverView) GetChangeIndex() uint64 {
-	if x != nil {
-		return x.ChangeIndex
-	}
-	return 0
-}
-
-func (x *DriverView) GetEvicted() bool {
-	if x != nil {
-		return x.Evicted
-	}
-	return false
-}
-
-func (x *DriverView) GetCoreMs() int64 {
-	if x != nil {
-		return x.CoreMs
-	}
-	return 0
-}
-
-func (x *DriverView) GetMemoryMibMs() int64 {
-	if x != nil {
-		return x.MemoryMibMs
-	}
-	return 0
-}
-
-func (x *DriverView) GetWorkerName() string {
+func (x *DriverProcess) GetWorkerName() string {
 	if x != nil {
 		return x.WorkerName
 	}
 	return ""
 }
 
-func (x *DriverView) GetQueue() string {
+func (x *DriverProcess) GetCores() int64 {
 	if x != nil {
-		return x.Queue
+		return x.Cores
 	}
-	return ""
+	return 0
 }
 
-func (x *DriverView) GetFootprint() *Footprint {
+func (x *DriverProcess) GetMemoryMib() int64 {
 	if x != nil {
-		return x.Footprint
+		return x.MemoryMib
 	}
-	return nil
+	return 0
 }
 
-func (x *DriverView) GetHistoryUrl() string {
+func (x *DriverProcess) GetOverhead() *Overhead {
 	if x != nil {
-		return x.HistoryUrl
-	}
-	return ""
-}
-
-func (x *DriverView) GetUsed() *UsedView {
-	if x != nil {
-		return x.Used
+		return x.Overhead
 	}
 	return nil
 }
 
-func (x *DriverView) GetMainClass() string {
+func (x *DriverProcess) GetResources() map[string]int64 {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *DriverProcess) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *DriverProcess) GetMainClass() string {
 	if x != nil {
 		return x.MainClass
 	}
 	return ""
 }
 
-func (x *DriverView) GetEvictedAttempts() int64 {
+func (x *DriverProcess) GetCoreMs() int64 {
 	if x != nil {
-		return x.EvictedAttempts
+		return x.CoreMs
 	}
 	return 0
 }
@@ -4652,7 +4499,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x10\n" +
 	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4692,8 +4539,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"historyUrl\x127\n" +
 	"\boverhead\x18# \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12;\n" +
 	"\tallocated\x18- \x01(\v2\x1d.hearth.cluster.v1.AmountViewR\tallocated\x12/\n" +
-	"\x04used\x18. \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12D\n" +
-	"\x0ecluster_driver\x18/ \x01(\v2\x1d.hearth.cluster.v1.DriverViewR\rclusterDriver\x12\x19\n" +
+	"\x04used\x18. \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12\x19\n" +
 	"\bapp_name\x180 \x01(\tR\aappName\x12\x1a\n" +
 	"\bcrashing\x181 \x01(\bR\bcrashing\x12\x1a\n" +
 	"\breplaces\x18P \x03(\tR\breplaces\x12\x1c\n" +
@@ -4706,7 +4552,18 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"elapsed_ms\x18U \x01(\x03R\telapsedMs\x12/\n" +
 	"\x04wait\x18V \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x12+\n" +
-	"\x11elastic_executors\x18W \x01(\bR\x10elasticExecutors\x1aA\n" +
+	"\x11elastic_executors\x18W \x01(\bR\x10elasticExecutors\x12\x1f\n" +
+	"\vdeploy_mode\x18d \x01(\tR\n" +
+	"deployMode\x128\n" +
+	"\x06driver\x18e \x01(\v2 .hearth.cluster.v1.DriverProcessR\x06driver\x12\x1c\n" +
+	"\tsupervise\x18f \x01(\bR\tsupervise\x12\x18\n" +
+	"\aattempt\x18g \x01(\x03R\aattempt\x12;\n" +
+	"\battempts\x18h \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12)\n" +
+	"\x10evicted_attempts\x18i \x01(\x03R\x0fevictedAttempts\x12&\n" +
+	"\x0fbackoff_left_ms\x18j \x01(\x03R\rbackoffLeftMs\x12\x18\n" +
+	"\akilling\x18k \x01(\bR\akilling\x12\x18\n" +
+	"\aerrored\x18l \x01(\bR\aerrored\x12\x12\n" +
+	"\x04apps\x18m \x03(\tR\x04apps\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x95\x01\n" +
@@ -4716,53 +4573,20 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05never\x18\x04 \x01(\bR\x05never\x12\x15\n" +
 	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\x12\x1a\n" +
-	"\bposition\x18\x06 \x01(\x03R\bposition\"\xa4\n" +
-	"\n" +
-	"\n" +
-	"DriverView\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
-	"\x04user\x18\x04 \x01(\tR\x04user\x12\x14\n" +
-	"\x05state\x18\x05 \x01(\tR\x05state\x12\x16\n" +
-	"\x06active\x18\x06 \x01(\bR\x06active\x12\x1a\n" +
-	"\bterminal\x18\a \x01(\bR\bterminal\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
-	"\texit_code\x18\t \x01(\x12R\bexitCode\x12\x18\n" +
-	"\aattempt\x18\n" +
-	" \x01(\x03R\aattempt\x12\x16\n" +
-	"\x06worker\x18\v \x01(\tR\x06worker\x12\x14\n" +
-	"\x05cores\x18\f \x01(\x03R\x05cores\x12\x1d\n" +
-	"\n" +
-	"memory_mib\x18\r \x01(\x03R\tmemoryMib\x127\n" +
-	"\boverhead\x18# \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12J\n" +
-	"\tresources\x18\x0e \x03(\v2,.hearth.cluster.v1.DriverView.ResourcesEntryR\tresources\x12\x1c\n" +
-	"\tsupervise\x18\x0f \x01(\bR\tsupervise\x12A\n" +
-	"\fprocess_view\x18\x10 \x01(\v2\x1e.hearth.cluster.v1.ProcessViewR\vprocessView\x12\x1a\n" +
-	"\bfailures\x18\x11 \x01(\x03R\bfailures\x12&\n" +
-	"\x0fbackoff_left_ms\x18\x12 \x01(\x03R\rbackoffLeftMs\x12%\n" +
-	"\x0equeue_position\x18\x13 \x01(\x03R\rqueuePosition\x12\x18\n" +
-	"\acommand\x18\x14 \x03(\tR\acommand\x12!\n" +
-	"\fsubmitted_at\x18\x15 \x01(\tR\vsubmittedAt\x12\x1d\n" +
-	"\n" +
-	"started_at\x18\x16 \x01(\tR\tstartedAt\x12\x19\n" +
-	"\bended_at\x18\x17 \x01(\tR\aendedAt\x12;\n" +
-	"\battempts\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12\x12\n" +
-	"\x04apps\x18\x19 \x03(\tR\x04apps\x12!\n" +
-	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12\x18\n" +
-	"\aevicted\x18( \x01(\bR\aevicted\x12\x17\n" +
-	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
-	"\vworker_name\x18+ \x01(\tR\n" +
+	"\bposition\x18\x06 \x01(\x03R\bposition\"\x95\x03\n" +
+	"\rDriverProcess\x12\x16\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x1f\n" +
+	"\vworker_name\x18\x02 \x01(\tR\n" +
 	"workerName\x12\x14\n" +
-	"\x05queue\x18, \x01(\tR\x05queue\x12:\n" +
-	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
-	"\vhistory_url\x18/ \x01(\tR\n" +
-	"historyUrl\x12/\n" +
-	"\x04used\x180 \x01(\v2\x1b.hearth.cluster.v1.UsedViewR\x04used\x12\x1d\n" +
+	"\x05cores\x18\x03 \x01(\x03R\x05cores\x12\x1d\n" +
 	"\n" +
-	"main_class\x181 \x01(\tR\tmainClass\x12)\n" +
-	"\x10evicted_attempts\x182 \x01(\x03R\x0fevictedAttempts\x1a<\n" +
+	"memory_mib\x18\x04 \x01(\x03R\tmemoryMib\x127\n" +
+	"\boverhead\x18\x05 \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12M\n" +
+	"\tresources\x18\x06 \x03(\v2/.hearth.cluster.v1.DriverProcess.ResourcesEntryR\tresources\x12\x18\n" +
+	"\acommand\x18\a \x03(\tR\acommand\x12\x1d\n" +
+	"\n" +
+	"main_class\x18\b \x01(\tR\tmainClass\x12\x17\n" +
+	"\acore_ms\x18\t \x01(\x03R\x06coreMs\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcb\x01\n" +
@@ -4926,7 +4750,7 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*WorkerView)(nil),                // 35: hearth.cluster.v1.WorkerView
 	(*JobView)(nil),                   // 36: hearth.cluster.v1.JobView
 	(*WaitView)(nil),                  // 37: hearth.cluster.v1.WaitView
-	(*DriverView)(nil),                // 38: hearth.cluster.v1.DriverView
+	(*DriverProcess)(nil),             // 38: hearth.cluster.v1.DriverProcess
 	(*AmountView)(nil),                // 39: hearth.cluster.v1.AmountView
 	(*UsedView)(nil),                  // 40: hearth.cluster.v1.UsedView
 	(*BatchView)(nil),                 // 41: hearth.cluster.v1.BatchView
@@ -4942,19 +4766,18 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
 	nil,                               // 52: hearth.cluster.v1.WorkerView.LabelsEntry
 	nil,                               // 53: hearth.cluster.v1.JobView.EndedExecutorsEntry
-	nil,                               // 54: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 54: hearth.cluster.v1.DriverProcess.ResourcesEntry
 	nil,                               // 55: hearth.cluster.v1.AmountView.ResourcesEntry
 	nil,                               // 56: hearth.cluster.v1.ExecutorView.ResourcesEntry
 	(*JobSpec)(nil),                   // 57: hearth.cluster.v1.JobSpec
 	(*DrainTerms)(nil),                // 58: hearth.cluster.v1.DrainTerms
 	(*JobSpecView)(nil),               // 59: hearth.cluster.v1.JobSpecView
 	(*Overhead)(nil),                  // 60: hearth.cluster.v1.Overhead
-	(*ProcessView)(nil),               // 61: hearth.cluster.v1.ProcessView
-	(*Profile)(nil),                   // 62: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 63: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 64: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 65: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 66: hearth.cluster.v1.LogChunk
+	(*Profile)(nil),                   // 61: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 62: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 63: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 64: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 65: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	57, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
@@ -4996,76 +4819,73 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	60, // 36: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
 	39, // 37: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
 	40, // 38: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
-	38, // 39: hearth.cluster.v1.JobView.cluster_driver:type_name -> hearth.cluster.v1.DriverView
-	37, // 40: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
-	60, // 41: hearth.cluster.v1.DriverView.overhead:type_name -> hearth.cluster.v1.Overhead
-	54, // 42: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	61, // 43: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	42, // 44: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	45, // 45: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	40, // 46: hearth.cluster.v1.DriverView.used:type_name -> hearth.cluster.v1.UsedView
-	55, // 47: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	56, // 48: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	40, // 49: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	62, // 50: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	63, // 51: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	63, // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	63, // 53: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 54: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
-	2,  // 55: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 56: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
-	4,  // 57: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 58: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	6,  // 59: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	64, // 60: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	7,  // 61: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
-	64, // 62: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	8,  // 63: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
-	10, // 64: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
-	64, // 65: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	11, // 66: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
-	64, // 67: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	18, // 68: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	64, // 69: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	20, // 70: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	21, // 71: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	64, // 72: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	64, // 73: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	65, // 74: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	64, // 75: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	24, // 76: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	14, // 77: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	15, // 78: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	1,  // 79: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
-	64, // 80: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	64, // 81: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
-	64, // 82: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	64, // 83: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	64, // 84: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	31, // 85: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	31, // 86: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
-	32, // 87: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	9,  // 88: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
-	36, // 89: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
-	12, // 90: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	36, // 91: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
-	27, // 92: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	64, // 93: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	19, // 94: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	64, // 95: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	64, // 96: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	22, // 97: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	23, // 98: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	66, // 99: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	25, // 100: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	25, // 101: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	16, // 102: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	16, // 103: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	79, // [79:104] is the sub-list for method output_type
-	54, // [54:79] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	37, // 39: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
+	38, // 40: hearth.cluster.v1.JobView.driver:type_name -> hearth.cluster.v1.DriverProcess
+	42, // 41: hearth.cluster.v1.JobView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	60, // 42: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
+	54, // 43: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
+	55, // 44: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	56, // 45: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	40, // 46: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	61, // 47: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	62, // 48: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	62, // 49: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	62, // 50: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 51: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
+	2,  // 52: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 53: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
+	4,  // 54: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 55: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	6,  // 56: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	63, // 57: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	7,  // 58: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	63, // 59: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	8,  // 60: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
+	10, // 61: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
+	63, // 62: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	11, // 63: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
+	63, // 64: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	18, // 65: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	63, // 66: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	20, // 67: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	21, // 68: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	63, // 69: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	63, // 70: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	64, // 71: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	63, // 72: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	24, // 73: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	14, // 74: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	15, // 75: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	1,  // 76: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
+	63, // 77: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	63, // 78: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
+	63, // 79: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	63, // 80: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	63, // 81: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	31, // 82: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	31, // 83: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	32, // 84: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	9,  // 85: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
+	36, // 86: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
+	12, // 87: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	36, // 88: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
+	27, // 89: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	63, // 90: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	19, // 91: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	63, // 92: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	63, // 93: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	22, // 94: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	23, // 95: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	65, // 96: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	25, // 97: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	25, // 98: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	16, // 99: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	16, // 100: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	76, // [76:101] is the sub-list for method output_type
+	51, // [51:76] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }

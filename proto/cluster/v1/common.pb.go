@@ -1512,7 +1512,7 @@ type JobSpecView struct {
 	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	MinExecutors  int64                  `protobuf:"varint,3,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
 	Prefer        map[string]string      `protobuf:"bytes,5,rep,name=prefer,proto3" json:"prefer,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Driver        string                 `protobuf:"bytes,6,opt,name=driver,proto3" json:"driver,omitempty"`
+	Parent        string                 `protobuf:"bytes,6,opt,name=parent,proto3" json:"parent,omitempty"`
 	DriverAddr    string                 `protobuf:"bytes,11,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	UiUrl         string                 `protobuf:"bytes,12,opt,name=ui_url,json=uiUrl,proto3" json:"ui_url,omitempty"`
 	Sizing        string                 `protobuf:"bytes,13,opt,name=sizing,proto3" json:"sizing,omitempty"`
@@ -1578,9 +1578,9 @@ func (x *JobSpecView) GetPrefer() map[string]string {
 	return nil
 }
 
-func (x *JobSpecView) GetDriver() string {
+func (x *JobSpecView) GetParent() string {
 	if x != nil {
-		return x.Driver
+		return x.Parent
 	}
 	return ""
 }
@@ -2102,7 +2102,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12#\n" +
 	"\rmin_executors\x18\x03 \x01(\x03R\fminExecutors\x12B\n" +
 	"\x06prefer\x18\x05 \x03(\v2*.hearth.cluster.v1.JobSpecView.PreferEntryR\x06prefer\x12\x16\n" +
-	"\x06driver\x18\x06 \x01(\tR\x06driver\x12\x1f\n" +
+	"\x06parent\x18\x06 \x01(\tR\x06parent\x12\x1f\n" +
 	"\vdriver_addr\x18\v \x01(\tR\n" +
 	"driverAddr\x12\x15\n" +
 	"\x06ui_url\x18\f \x01(\tR\x05uiUrl\x12\x16\n" +

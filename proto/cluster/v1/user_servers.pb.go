@@ -168,7 +168,7 @@ type ConnectServerView struct {
 	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Own   bool                   `protobuf:"varint,2,opt,name=own,proto3" json:"own,omitempty"`
 	// Empty if the user only has saved properties.
-	Driver      string `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"`
+	Job         string `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
 	State       string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	Queue       string `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
 	SubmittedAt string `protobuf:"bytes,6,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
@@ -223,9 +223,9 @@ func (x *ConnectServerView) GetOwn() bool {
 	return false
 }
 
-func (x *ConnectServerView) GetDriver() string {
+func (x *ConnectServerView) GetJob() string {
 	if x != nil {
-		return x.Driver
+		return x.Job
 	}
 	return ""
 }
@@ -388,11 +388,11 @@ const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
 	"\aservers\x18\x03 \x03(\v2$.hearth.cluster.v1.ConnectServerViewR\aservers\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xf1\x01\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xeb\x01\n" +
 	"\x11ConnectServerView\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
-	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
-	"\x06driver\x18\x03 \x01(\tR\x06driver\x12\x14\n" +
+	"\x03own\x18\x02 \x01(\bR\x03own\x12\x10\n" +
+	"\x03job\x18\x03 \x01(\tR\x03job\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x14\n" +
 	"\x05queue\x18\x05 \x01(\tR\x05queue\x12!\n" +
 	"\fsubmitted_at\x18\x06 \x01(\tR\vsubmittedAt\x12\x1e\n" +

@@ -69,19 +69,19 @@ func (x *WhyRequest) GetId() string {
 }
 
 type WhyView struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Staleness *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	Id        string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// "app" or "driver".
-	Kind    string       `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	Name    string       `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	User    string       `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Queue   string       `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
-	State   string       `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	Waiting bool         `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	Never   bool         `protobuf:"varint,9,opt,name=never,proto3" json:"never,omitempty"`
-	Text    string       `protobuf:"bytes,10,opt,name=text,proto3" json:"text,omitempty"`
-	Reasons []*WhyReason `protobuf:"bytes,11,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Staleness  *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
+	Id         string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Kind       string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	DeployMode string                 `protobuf:"bytes,30,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	Name       string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	User       string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	Queue      string                 `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
+	State      string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
+	Waiting    bool                   `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Never      bool                   `protobuf:"varint,9,opt,name=never,proto3" json:"never,omitempty"`
+	Text       string                 `protobuf:"bytes,10,opt,name=text,proto3" json:"text,omitempty"`
+	Reasons    []*WhyReason           `protobuf:"bytes,11,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// -1 means unlimited.
 	Wanted      int64  `protobuf:"zigzag64,12,opt,name=wanted,proto3" json:"wanted,omitempty"`
 	Live        int64  `protobuf:"varint,13,opt,name=live,proto3" json:"live,omitempty"`
@@ -146,6 +146,13 @@ func (x *WhyView) GetId() string {
 func (x *WhyView) GetKind() string {
 	if x != nil {
 		return x.Kind
+	}
+	return ""
+}
+
+func (x *WhyView) GetDeployMode() string {
+	if x != nil {
+		return x.DeployMode
 	}
 	return ""
 }
@@ -1442,11 +1449,13 @@ const file_cluster_v1_why_proto_rawDesc = "" +
 	"\x14cluster/v1/why.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x1c\n" +
 	"\n" +
 	"WhyRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xa1\x04\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xc2\x04\n" +
 	"\aWhyView\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
-	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x1f\n" +
+	"\vdeploy_mode\x18\x1e \x01(\tR\n" +
+	"deployMode\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x05 \x01(\tR\x04user\x12\x14\n" +
 	"\x05queue\x18\x06 \x01(\tR\x05queue\x12\x14\n" +

@@ -247,8 +247,8 @@ func (h busyHearth) logTimeline(t *testing.T) {
 	for _, job := range list.Jobs {
 		v := h.Describe(t, job.ID)
 		t.Logf("%s of %s, submitted at %s", v.ID, v.User, v.SubmittedAt)
-		if v.ClusterDriver != nil {
-			for _, app := range v.ClusterDriver.Apps {
+		if v.Driver != nil {
+			for _, app := range v.Apps {
 				v.Executors = append(v.Executors, h.Describe(t, app).Executors...)
 			}
 		}

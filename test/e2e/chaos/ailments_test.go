@@ -87,7 +87,7 @@ func (c *chaosRun) survivors(t *testing.T) map[model.JobID]any {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out[id] = d.ClusterDriver.Attempt
+		out[id] = d.Attempt
 	}
 	return out
 }

@@ -472,7 +472,7 @@ func (c *chaosRun) checkSurvivors(t *testing.T) {
 func (c *chaosRun) checkDrivers(t *testing.T) {
 	t.Helper()
 	for id, path := range c.drivers {
-		var v api.DriverView
+		var v api.JobView
 		c.await(t, string(id)+" runs", func() string {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 			defer cancel()
@@ -480,7 +480,7 @@ func (c *chaosRun) checkDrivers(t *testing.T) {
 			if err != nil {
 				return err.Error()
 			}
-			v = *job.ClusterDriver
+			v = job
 			if v.Terminal {
 				t.Fatalf("%s is %s: %s", id, v.State, v.Reason)
 			}

@@ -17,7 +17,6 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -36,7 +35,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	if out := c.Run(t, "logs", "--stdout", id).WantCode(t, 0).Stdout; !strings.Contains(out, "task 1\ntask 2\n") {
 		t.Errorf("hearth run in a driver wrote %q", out)
 	}
-	if v := c.Driver(t, id); v.State != driverstate.Finished {
+	if v := c.Driver(t, id); v.State != model.JobFinished {
 		t.Errorf("its driver is %s (%s)", v.State, v.Reason)
 	}
 	registered := ""
@@ -111,7 +110,7 @@ func awaitDriverApps(t *testing.T, c *e2e.Cluster, id string, apps int) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("%d applications of %s", apps, id), func() string {
 		list, err := e2e.AppRecords(t.Context(), c.Client, api.JobsRequest{All: true})
-		own := slices.DeleteFunc(list.Jobs, func(a api.JobView) bool { return string(a.Driver) != id })
+		own := slices.DeleteFunc(list.Jobs, func(a api.JobView) bool { return string(a.Ownership().Driver) != id })
 		if len(own) != apps {
 			v := c.Driver(t, id)
 			return fmt.Sprintf("%s has %d (%s; %v)", v.State, len(own), v.Reason, err)

@@ -18,7 +18,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -42,7 +41,7 @@ func submitSum(t testing.TB, s e2e.SparkInstall, url, jar string, conf e2e.Spark
 const usualAskTimeout = "120s"
 
 // awaitSparkDriver waits until a cluster-mode driver satisfies done.
-func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(api.DriverView) bool) (v api.DriverView) {
+func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(api.JobView) bool) (v api.JobView) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SparkWithin, id+" "+what, func() string {
 		if v = c.Driver(t, id); done(v) {
@@ -60,7 +59,7 @@ func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(a
 // wantDriverOutput waits until a driver has finished, and checks its standard output.
 func wantDriverOutput(t testing.TB, c *e2e.Cluster, id, want string) {
 	t.Helper()
-	awaitSparkDriver(t, c, id, "finishes", func(v api.DriverView) bool { return v.State == driverstate.Finished })
+	awaitSparkDriver(t, c, id, "finishes", func(v api.JobView) bool { return v.State == model.JobFinished })
 	if got := c.Run(t, "logs", id).WantCode(t, 0).Stdout; !strings.Contains(got, want) {
 		t.Errorf("%s printed %q, want %q in it", id, e2e.Clip(got), want)
 	}
@@ -134,19 +133,19 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		id = p.AwaitLog(t, submittedAs)[1]
 		p.AwaitLog(t, "Driver running on")
 		p.Succeed(t)
-		first := awaitSparkDriver(t, c, id, "registers", func(v api.DriverView) bool { return len(v.Apps) == 1 })
+		first := awaitSparkDriver(t, c, id, "registers", func(v api.JobView) bool { return len(v.Apps) == 1 })
 		standby.Proc.Kill9(t)
 		if err := syscall.Kill(first.Attempts[0].PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 2 })
+		second := awaitSparkDriver(t, c, id, "registers again", func(v api.JobView) bool { return v.Attempt == 2 && len(v.Apps) == 2 })
 		c.WantEnded(t, first.Apps[0], model.JobFailed)
 
 		client := s
 		client.Env = []string{"JAVA_TOOL_OPTIONS=-Dspark.rpc.askTimeout=" + usualAskTimeout} // it reads no file
 		killer := client.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
 		killer.AwaitLog(t, "Kill request for "+id)
-		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == driverstate.Killed })
+		awaitSparkDriver(t, c, id, "is killed", func(v api.JobView) bool { return v.State == model.JobKilled })
 		c.WantEnded(t, second.Apps[1], model.JobKilled)
 		killer.Succeed(t)
 
@@ -173,7 +172,7 @@ func TestSparkClusterMode_REST(t *testing.T) {
 		s.Start(t, nil, "spark-submit", "--master", url, "--status", id).AwaitLog(t, `"driverState" : "FINISHED"`)
 
 		id = rest.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{}), http.StatusOK).SubmissionID
-		awaitSparkDriver(t, c, id, "fails", func(v api.DriverView) bool { return v.Terminal })
+		awaitSparkDriver(t, c, id, "fails", func(v api.JobView) bool { return v.Terminal })
 		if got := rest.call(t, "GET status/"+id, nil, http.StatusOK); got.DriverState != "FAILED" || !strings.Contains(got.Message, "Missing") {
 			t.Errorf("got %+v, want FAILED with the name of the missing class", got)
 		}
@@ -182,9 +181,9 @@ func TestSparkClusterMode_REST(t *testing.T) {
 		}
 
 		id = rest.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{"spark.driver.supervise": "true"}), http.StatusOK).SubmissionID
-		awaitSparkDriver(t, c, id, "is relaunched", func(v api.DriverView) bool { return v.Attempt > 1 })
+		awaitSparkDriver(t, c, id, "is relaunched", func(v api.JobView) bool { return v.Attempt > 1 })
 		s.Start(t, nil, "spark-submit", "--master", url, "--kill", id).AwaitLog(t, "Kill request for "+id)
-		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == driverstate.Killed })
+		awaitSparkDriver(t, c, id, "is killed", func(v api.JobView) bool { return v.State == model.JobKilled })
 	})
 }
 
@@ -218,23 +217,23 @@ sys.exit(3)
 			"--spark-version", s.Version,
 			"--driver-java-options", e2e.QuickJIT, "--conf", "spark.executor.extraJavaOptions="+e2e.QuickJIT, "--conf", "spark.ui.enabled=false",
 			app, "10").WantCode(t, 0).Stdout)
-		awaitSparkDriver(t, c, id, "exits", func(v api.DriverView) bool { return v.Terminal })
+		awaitSparkDriver(t, c, id, "exits", func(v api.JobView) bool { return v.Terminal })
 		c.Run(t, "wait", id).WantCode(t, 3)
 		if got, want := c.Run(t, "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
 			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)
 		}
 		jobs := listJobs(t, c, "--all")
-		if len(jobs) != 1 || len(jobs[0].ClusterDriver.Apps) != 1 {
+		if len(jobs) != 1 || len(jobs[0].Apps) != 1 {
 			t.Fatalf("got %+v, want one job with one application", jobs)
 		}
 		job := jobs[0]
 		if job.State != model.JobFailed || job.ExitCode != 3 {
 			t.Errorf("%s is %s with exit code %d, want FAILED with 3", job.ID, job.State, job.ExitCode)
 		}
-		if a := c.WantEnded(t, job.ClusterDriver.Apps[0], model.JobFailed); a.ExitCode != 3 {
+		if a := c.WantEnded(t, job.Apps[0], model.JobFailed); a.ExitCode != 3 {
 			t.Errorf("%s has exit code %d, want 3", a.ID, a.ExitCode)
 		}
-		c.Run(t, "wait", string(job.ClusterDriver.Apps[0])).WantCode(t, 3)
+		c.Run(t, "wait", string(job.Apps[0])).WantCode(t, 3)
 	})
 }
 
@@ -256,7 +255,7 @@ time.sleep(600)
 		id := sparkREST{url: "http://" + c.Masters[0].SparkREST}.call(t, "POST create", createRequest(script, "", e2e.SparkConf{
 			"spark.hearth.driver.killGrace": "30s", "spark.executorEnv.HEARTH_REQUIRE": "zone=none",
 		}), http.StatusOK).SubmissionID
-		app := awaitSparkDriver(t, c, id, "registers", func(v api.DriverView) bool { return len(v.Apps) == 1 }).Apps[0]
+		app := awaitSparkDriver(t, c, id, "registers", func(v api.JobView) bool { return len(v.Apps) == 1 }).Apps[0]
 		if err := c.Client.KillJob(t.Context(), app, "the test kills it"); err != nil { // hearth kill would kill the driver
 			t.Fatal(err)
 		}

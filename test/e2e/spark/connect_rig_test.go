@@ -13,7 +13,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -165,7 +164,7 @@ func wantOneExecutorEach(t *testing.T, r *rig) {
 	cores := map[string]int{}
 	for _, app := range r.jobs(t) {
 		cores[app.User] += app.Cores
-		if d := app.ClusterDriver; d != nil && d.State == driverstate.Running {
+		if d := app.Driver; d != nil && app.State == model.JobRunning && !app.Killing {
 			cores[app.User] -= d.Cores
 		}
 	}
@@ -198,13 +197,13 @@ func wantOnlyProxy(t *testing.T, r *rig, owner *e2e.SparkDriver) {
 }
 
 // connectServer returns the driver of the only server.
-func (r *rig) connectServer(t *testing.T) api.DriverView {
+func (r *rig) connectServer(t *testing.T) api.JobView {
 	t.Helper()
 	var list api.ConnectServersView
 	if r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list); len(list.Servers) != 1 {
 		t.Fatalf("got servers %+v, want one", list.Servers)
 	}
-	return r.driver(t, string(list.Servers[0].Driver))
+	return r.driver(t, string(list.Servers[0].Job))
 }
 
 // The server and its executor start on host3.

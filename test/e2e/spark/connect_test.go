@@ -82,7 +82,7 @@ func awaitIdleStop(t *testing.T, c *e2e.Cluster, last func()) {
 	if err != nil || len(list.Servers) != 1 || list.Servers[0].User != ann {
 		t.Fatalf("got servers %+v, error %v, want one of ann", list.Servers, err)
 	}
-	apps := c.Driver(t, string(list.Servers[0].Driver)).Apps
+	apps := c.Driver(t, string(list.Servers[0].Job)).Apps
 	app := apps[len(apps)-1]
 	last()
 	c.WantEnded(t, app, model.JobFinished)
@@ -328,7 +328,7 @@ func TestSparkConnect_OnlyItsTabQuotesRequests(t *testing.T) {
 		c, url := newConnectCluster(t, s, conf, e2e.Key("spark.reverse_proxy", "true"))
 		client := s.StartConnectClient(t, url)
 		client.Eval(t, `spark.range(1).write.format("noop").mode("append").options(password="sesame", a="own-pattern").save()`)
-		app := string(listJobs(t, c)[0].ClusterDriver.Apps[0])
+		app := string(listJobs(t, c)[0].Apps[0])
 		ui, rest := "/proxy/"+app, "/api/v1/applications/"+app
 		e2e.Eventually(t, e2e.SparkWithin, "the UI shows the request and its stage", func() string {
 			stages := c.Masters[0].Page(t, ui+rest+"/stages")

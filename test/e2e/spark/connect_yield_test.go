@@ -25,7 +25,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 			list, err := c.Client.ConnectServers(t.Context())
 			var users []string
 			for _, server := range list.Servers {
-				users, servers[server.User] = append(users, server.User), string(server.Driver)
+				users, servers[server.User] = append(users, server.User), string(server.Job)
 			}
 			if got := strings.Join(users, " "); err != nil || got != want {
 				t.Fatalf("got servers of %q, error %v, want %q", got, err, want)

@@ -115,7 +115,7 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s e2e.SparkInstall) {
 		return ""
 	})
 	ended := v.State == model.JobFinished
-	if v.Kind == model.KindSpark && v.Driver == "" {
+	if v.Kind == model.KindSpark && v.DeployMode == api.DeployClient {
 		ended = e2e.IsStopped(v)
 	}
 	if !ended || v.User != c.owner() {
@@ -382,8 +382,8 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.LoggedProcess, func(api.JobView)
 // reads it.
 func (x *trial) driverOutput(t *testing.T, app api.JobView) string {
 	t.Helper()
-	if d := app.ClusterDriver; d == nil || d.Attempt != 1 || d.User != x.owner() || len(d.Apps) != 1 {
+	if app.Attempt != 1 || app.User != x.owner() || len(app.Apps) != 1 {
 		t.Errorf("got %+v, want a driver of %s with one attempt and one application", d, x.owner())
 	}
-	return x.hearth(t, rigSubmitter, "logs", string(app.Driver)).WantCode(t, 0).Stdout
+	return x.hearth(t, rigSubmitter, "logs", string(app.ID)).WantCode(t, 0).Stdout
 }

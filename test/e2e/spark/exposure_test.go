@@ -127,8 +127,8 @@ spark.range(1).select(udf(lambda s: s == __import__("helper").SECRET, "boolean",
 	for _, a := range x.jobs(t) {
 		if a.Kind == model.KindSpark {
 			x.sparkApps = append(x.sparkApps, a.ID)
-		} else if a.ClusterDriver != nil {
-			x.sparkApps = append(x.sparkApps, a.ClusterDriver.Apps...)
+		} else if a.Driver != nil {
+			x.sparkApps = append(x.sparkApps, a.Apps...)
 		}
 	}
 	slices.Sort(x.sparkApps) // in order of registration

@@ -24,7 +24,7 @@ func TestSparkClusterMode_ThreeJobsOnTwoCores(t *testing.T) {
 			"spark.jars": jar, "spark.ui.enabled": "false", "spark.executor.memory": "512m", "spark.executor.extraJavaOptions": e2e.QuickJVM,
 		}), http.StatusOK).SubmissionID)
 	}
-	awaitSparkDriver(t, c, ids[0], "is placed", func(v api.DriverView) bool { return v.Attempt > 0 })
+	awaitSparkDriver(t, c, ids[0], "is placed", func(v api.JobView) bool { return v.Attempt > 0 })
 	if why := whyText(t, c, ids[2]); !strings.Contains(why, "no room for another Spark job") {
 		t.Errorf("hearth why says %q, want that the user's share is full", why)
 	}

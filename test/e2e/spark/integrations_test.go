@@ -14,7 +14,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -79,7 +78,7 @@ func (g *guide) storeLogin(t *testing.T) {
 }
 
 // wantDriver waits until a driver has a state, and checks its owner.
-func (g *guide) wantDriver(t *testing.T, id string, want driverstate.State) (v api.DriverView) {
+func (g *guide) wantDriver(t *testing.T, id string, want model.JobState) (v api.JobView) {
 	t.Helper()
 	g.await(t, fmt.Sprintf("%s is %s", id, want), func() string {
 		if v = g.driver(t, id); v.State != want || v.User != g.user {
@@ -118,9 +117,9 @@ func TestSparkTools_Airflow(t *testing.T) {
 			for name, submitted := range map[string]string{"total": polling, "report": following} {
 				task := g.run(t, "exec airflow tasks test nightly "+name+" 2025-05-01")
 				id := task.AwaitLog(t, submitted)[1]
-				g.wantDriver(t, id, driverstate.Running)
+				g.wantDriver(t, id, model.JobRunning)
 				signalProcess(t, task.Cmd.Process.Pid, syscall.SIGTERM)
-				g.wantDriver(t, id, driverstate.Killed)
+				g.wantDriver(t, id, model.JobKilled)
 				task.Kill()
 			}
 		})
@@ -132,14 +131,14 @@ func TestSparkTools_Airflow(t *testing.T) {
 			g.client.write(t, report, "import sys; print('report for', sys.argv[1])")
 			dag := g.run(t, runDAG)
 			first := dag.AwaitLog(t, polling)[1]
-			signalProcess(t, g.wantDriver(t, first, driverstate.Running).Attempts[0].PID, syscall.SIGKILL)
+			signalProcess(t, g.wantDriver(t, first, model.JobRunning).Attempts[0].PID, syscall.SIGKILL)
 			// Before it submits again, the retry asks rest-port about the first driver.
 			second := dag.AwaitLog(t, `(?s)Driver `+first+` status: FAILED.*`+polling)[1]
 			g.leader(t).master.Kill()
 			g.client.shell(t, g.user, "touch "+g.shared+"/data/{open,exit}")
 			dag.AwaitLog(t, "report for 2025-06-01")
 			dag.Succeed(t)
-			g.wantDriver(t, second, driverstate.Finished)
+			g.wantDriver(t, second, model.JobFinished)
 			if out := g.operate(t, "logs", second).Stdout; !strings.Contains(out, sumResult) {
 				t.Errorf("the driver printed %q, want %q", out, sumResult)
 			}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -45,7 +45,7 @@ func (r guideRig) awaitStreams(t *testing.T, streams []string, lost []api.Worker
 		r.await(t, id+" runs", func() string {
 			d := r.driver(t, id)
 			onLost := slices.ContainsFunc(lost, func(w api.WorkerView) bool { return w.ID == d.Worker })
-			if d.State != driverstate.Running || onLost {
+			if d.State != model.JobRunning || onLost {
 				return fmt.Sprintf("it is %s on %s: %s", d.State, d.Worker, d.Reason)
 			}
 			return ""

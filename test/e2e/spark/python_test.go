@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
@@ -71,7 +71,7 @@ func TestSparkDeployment_PythonClusterMode(t *testing.T) {
 		r.loseExecutors(t, gate)
 		for user, id := range drivers {
 			e2e.StartLogged(t, "wait", nil, append(r.client.as(user), "hearth", "wait", id)...).Succeed(t)
-			if v := r.driver(t, id); v.State != driverstate.Finished || v.Attempt != 1 {
+			if v := r.driver(t, id); v.State != model.JobFinished || v.Attempt != 1 {
 				t.Errorf("got %+v, want one attempt that succeeds", v)
 			}
 			want := fmt.Sprintf("%s %[1]s host1 True True\n", numpyOf[user])

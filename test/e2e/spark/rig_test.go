@@ -414,14 +414,14 @@ func (r *rig) describe(t testing.TB, app model.JobID) (v api.JobView) {
 }
 
 // driver reads a cluster-mode driver with its attempts. The flags are those of hearth job show.
-func (r *rig) driver(t testing.TB, id string, flags ...string) api.DriverView {
+func (r *rig) driver(t testing.TB, id string, flags ...string) api.JobView {
 	t.Helper()
 	var job api.JobView
 	r.operate(t, append([]string{"job", "show", id, "-o", "json"}, flags...)...).Decode(t, &job)
-	if job.ClusterDriver == nil {
+	if job.Driver == nil {
 		t.Fatalf("%s has no driver in cluster mode", id)
 	}
-	return *job.ClusterDriver
+	return job
 }
 
 // rigSparkHome is where every host has a Spark release.

@@ -228,7 +228,7 @@ func (c *clicks) stop(t *testing.T) {
 	t.Helper()
 	var v api.JobView
 	c.hearth(t, ann, "job", "show", "clicks", "-o", "json").WantCode(t, 0).Decode(t, &v)
-	markers := map[string]bool{"HEARTH_DRIVER_ID=" + string(v.ID): true, "HEARTH_APP_ID=" + string(v.ClusterDriver.Apps[0]): true}
+	markers := map[string]bool{"HEARTH_DRIVER_ID=" + string(v.ID): true, "HEARTH_APP_ID=" + string(v.Apps[0]): true}
 	c.follow(t, "Stop it")
 	if procs := e2e.ScanProcs(markers); len(procs) > 0 {
 		t.Errorf("the stream still has %s", e2e.ListProcs(procs))

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -170,7 +170,7 @@ func (s *stream) keepsRunning(t *testing.T, when string) {
 
 func (s *stream) wantAttempt(t *testing.T, want int) {
 	t.Helper()
-	if v := s.driver(t, s.id); v.State != driverstate.Running || v.Attempt != want {
+	if v := s.driver(t, s.id); v.State != model.JobRunning || v.Attempt != want {
 		t.Fatalf("the driver is %s at attempt %d, want RUNNING at %d: %+v", v.State, v.Attempt, want, v.Attempts)
 	}
 }
@@ -207,7 +207,7 @@ func (s *stream) relaunchAfter(t *testing.T, what string, fault func(*rigHost, t
 }
 
 // pidOfAttempt returns the process of the driver's latest attempt, or 0 if it has none yet.
-func pidOfAttempt(v api.DriverView) int {
+func pidOfAttempt(v api.JobView) int {
 	for _, e := range v.Attempts {
 		if int(e.ID) == v.Attempt {
 			return e.PID

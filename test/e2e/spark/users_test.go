@@ -56,7 +56,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			status := r.client.shell(t, ann, page)
 			var running api.JobsResponse
 			r.operate(t, "job", "list", "--user", ann, "--state", "running", "-o", "json").Decode(t, &running)
-			drivers := slices.DeleteFunc(running.Jobs, func(job api.JobView) bool { return job.ClusterDriver == nil })
+			drivers := slices.DeleteFunc(running.Jobs, func(job api.JobView) bool { return job.Driver == nil })
 			if len(drivers) != 2 {
 				return fmt.Sprintf("HTTP %s\n%+v", status, drivers)
 			}

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -177,13 +177,13 @@ export AIRFLOW__CORE__{LOAD_EXAMPLES=false,DAGS_ARE_PAUSED_AT_CREATION=false,PAR
 		lost := taskPID()
 		signalProcess(t, lost, syscall.SIGSTOP) // so that the job finishes between two tries
 		endJob("0")
-		g.wantDriver(t, second, driverstate.Finished)
+		g.wantDriver(t, second, model.JobFinished)
 		signalProcess(t, lost, syscall.SIGKILL)
 		awaitTry(4, "Attached to "+second+".*Pushing xcom")
 
 		g.run(t, "airflow tasks clear --yes shop").Succeed(t)
 		third := awaitTry(5, submitted)[1]
 		signalProcess(t, taskPID(), syscall.SIGTERM)
-		g.wantDriver(t, third, driverstate.Killed)
+		g.wantDriver(t, third, model.JobKilled)
 	})
 }

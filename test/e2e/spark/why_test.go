@@ -24,7 +24,7 @@ func runFailingDriver(t *testing.T, c *e2e.Cluster, args ...string) (id, stdout,
 		"--driver-java-options", e2e.QuickJVM, "-c", "spark.executor.extraJavaOptions=" + e2e.QuickJVM,
 		"-c", "spark.ui.enabled=false", "-c", "spark.task.maxFailures=1", "-c", "spark.executor.pyspark.memory=2g",
 	}, args)...).WantCode(t, 0).Stdout)
-	awaitSparkDriver(t, c, id, "exits", func(v api.DriverView) bool { return v.Terminal })
+	awaitSparkDriver(t, c, id, "exits", func(v api.JobView) bool { return v.Terminal })
 	stdout, stderr = c.Run(t, "logs", id).Stdout, c.Run(t, "logs", "--stderr", id).Stderr
 	keepLog(t, "stdout", stdout)
 	keepLog(t, "stderr", stderr)

@@ -13,7 +13,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
 	"github.com/hearthd/hearth/test/support/testtier"
@@ -245,8 +244,8 @@ func TestPowerLoss_WorkerRepeatsNoLaunch(t *testing.T) {
 		if got := e2e.ReadText(t, starts); got != "started\n" {
 			t.Fatalf("the driver has run more than once: %q", got)
 		}
-		if v := c.Driver(t, driver); v.State != driverstate.Error {
-			return fmt.Sprintf("it is %s, want %s", v.State, driverstate.Error)
+		if v := c.Driver(t, driver); !v.Errored {
+			return fmt.Sprintf("it is %s, want %s", v.State, model.JobFailed)
 		}
 		return ""
 	})

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -41,7 +40,7 @@ func TestUser_WorksWithoutHomeUntilRemoved(t *testing.T) {
 
 	driver := strings.TrimSpace(ann(home, "submit", "--deploy-mode", "cluster", "--supervise", "--", "sleep", "600").WantCode(t, 0).Stdout)
 	c.Run(t, "user", "remove", "test-ann", "--yes", "--timeout", "2m").WantCode(t, 0).WantStderr(t, driver)
-	if got := c.Driver(t, driver).State; got != driverstate.Killed {
+	if got := c.Driver(t, driver).State; got != model.JobKilled {
 		t.Errorf("after the removal, her driver is %s", got)
 	}
 	for user, want := range map[string]bool{"test-ann": true, "test-bob": false} {

@@ -15,7 +15,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -223,7 +222,7 @@ func TestWorkerStop_WaitsForExit(t *testing.T) {
 		w = c.Workers[1]
 	}
 	c.Control(t, w, "stop").WantCode(t, 0)
-	if v := c.Driver(t, polite); v.State != driverstate.Error || v.ExitCode != 255 || v.Attempt != 1 {
+	if v := c.Driver(t, polite); !v.Errored || v.ExitCode != 255 || v.Attempt != 1 {
 		t.Errorf("the driver is %s with code %d after attempt %d (%s), want ERROR, 255 and 1", v.State, v.ExitCode, v.Attempt, v.Reason)
 	}
 	if w.Proc.Alive() {

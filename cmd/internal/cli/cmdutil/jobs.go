@@ -9,15 +9,12 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // IsLongRunning reports whether job is an active service or supervised driver that is not being killed.
 func IsLongRunning(job api.JobView) bool {
-	if d := job.ClusterDriver; d != nil {
-		return d.Supervise && !d.Terminal && d.State != driverstate.Killing
-	}
-	return job.Kind == model.KindService && !job.Terminal
+	runsForEver := job.Kind == model.KindService || job.Supervise
+	return runsForEver && !job.Terminal && !job.Killing
 }
 
 // JobsTable prints one row for each job. To make room for the names, it leaves out a USER that all rows have.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // UserFlag is the flag --user. It rejects an empty name, so that an unset shell variable does not select
@@ -52,9 +51,8 @@ func (c *Session) WorkOf(ctx context.Context, user string) ([]Work, error) {
 	list, err := c.Jobs(ctx, api.JobsRequest{User: user, Brief: true})
 	var drivers, others []Work
 	for _, job := range list.Jobs {
-		w := Work{ID: string(job.ID), Name: job.Name}
-		if d := job.ClusterDriver; d != nil {
-			w.Stopping = d.State == driverstate.Killing
+		w := Work{ID: string(job.ID), Name: job.Name, Stopping: job.Killing}
+		if job.Driver != nil {
 			drivers = append(drivers, w)
 		} else {
 			others = append(others, w)

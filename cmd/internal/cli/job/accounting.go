@@ -36,9 +36,6 @@ func printAccounting(w io.Writer, v api.JobView) {
 			model.Plural(f.PeakExecutors, "executor"), model.Plural(f.PeakCores, "core"), cmdutil.Size(f.PeakMemoryMiB))
 	}
 	field(w, "allocated", formatAllocated(v.CoreMs, v.MemoryMiBMs))
-	if d := v.ClusterDriver; d != nil && len(d.Apps) > 0 {
-		fieldf(w, "", "(the driver's own process: %s)", formatAllocated(d.CoreMs, d.MemoryMiBMs))
-	}
 	if v.Footprint.MaxRSSMiB > 0 { // otherwise no process was measured
 		printMeasured(w, v)
 	}
@@ -56,11 +53,7 @@ func printMeasured(w io.Writer, v api.JobView) {
 		cpu = fmt.Sprintf("%s seconds, %.0f%% of the allocated core-seconds%s",
 			cmdutil.Seconds(f.CPUMs), *cores.UsedPercent, unmeasuredNote(cores))
 	}
-	processes := v.Executors
-	if v.ClusterDriver != nil {
-		processes = slices.Concat(v.ClusterDriver.Attempts, v.Executors)
-	}
-	if slices.ContainsFunc(processes, func(e api.ExecutorView) bool { return !e.Terminal }) {
+	if slices.ContainsFunc(v.Processes(), func(e api.ExecutorView) bool { return !e.Terminal }) {
 		cpu = fmt.Sprintf("at least %s seconds; processes that still run are missing", cmdutil.Seconds(f.CPUMs))
 	}
 	if gib.UsedPercent != nil {

@@ -45,10 +45,7 @@ that name.`
 // noteChosenJob says which job a name has selected. It prints nothing if text is an ID or a prefix of one.
 func noteChosenJob(w io.Writer, text string, job api.JobView) {
 	text = model.WithoutSubmissionKeys(text) // the key is a credential
-	ids := []model.JobID{job.ID}
-	if job.ClusterDriver != nil {
-		ids = append(ids, job.ClusterDriver.Apps...)
-	}
+	ids := append([]model.JobID{job.ID}, job.Apps...)
 	isName := text == job.Name || text == job.AppName
 	hasPrefix := func(id model.JobID) bool { return strings.HasPrefix(string(id), text) }
 	if isName || !slices.ContainsFunc(ids, hasPrefix) {

@@ -108,10 +108,8 @@ func printJob(w io.Writer, v api.JobView) error {
 	cmdutil.Paragraph(w, string(v.ID)+"  ", safetext.Line(name)+"  "+v.ShownState())
 	printOutcome(w, v)
 	printOrigin(w, v)
-	if d := v.ClusterDriver; d != nil {
-		if err := processTable(w, v, "ATTEMPT", d.Attempts); err != nil {
-			return err
-		}
+	if err := processTable(w, v, "ATTEMPT", v.Attempts); err != nil {
+		return err
 	}
 	if err := processTable(w, v, "EXECUTOR", v.Executors); err != nil {
 		return err
@@ -122,8 +120,8 @@ func printJob(w io.Writer, v api.JobView) error {
 	_, _ = fmt.Fprintln(w)
 	printUsed(w, v.Used, v.Allocated)
 	printAccounting(w, v)
-	if v.ClusterDriver != nil {
-		printDriver(w, *v.ClusterDriver)
+	if v.Driver != nil {
+		printDriver(w, v)
 	} else if hasSubmittedCommand(v) {
 		fieldf(w, "command", "see hearth job show %s --submission", v.ID)
 	}
@@ -156,6 +154,9 @@ func printOutcome(w io.Writer, v api.JobView) {
 	if !inWaitText && !onlyExitCode {
 		field(w, "reason", v.Reason)
 	}
+	if v.Killing {
+		field(w, "killing", "the driver was told to stop, and has not exited yet")
+	}
 	if v.Crashing {
 		fieldf(w, "crashing", "it keeps crashing; see hearth why %s", v.ID)
 	}
@@ -184,9 +185,7 @@ func printOrigin(w io.Writer, v api.JobView) {
 	if v.Queue != model.QueueDefault {
 		field(w, "queue", v.Queue)
 	}
-	if v.ClusterDriver == nil {
-		field(w, "driver", string(v.Driver))
-	}
+	field(w, "started by", string(v.Parent))
 	if v.Scheduled {
 		fieldf(w, "schedule", "see hearth schedule show %s", scheduleArguments(v))
 	}
@@ -205,34 +204,35 @@ func printOrigin(w io.Writer, v api.JobView) {
 }
 
 // printDriver describes the process of a cluster-mode driver, and lists its applications.
-func printDriver(w io.Writer, d api.DriverView) {
-	fieldf(w, "driver", "%s, %s", d.State, model.Plural(len(d.Attempts)+d.EvictedAttempts, "attempt"))
-	if !d.Evicted {
+func printDriver(w io.Writer, v api.JobView) {
+	fieldf(w, "attempts", "%d", len(v.Attempts)+v.EvictedAttempts)
+	if !v.Evicted {
+		d := v.Driver
 		field(w, "command", strings.Join(d.Command, " "))
 		fieldf(w, "driver size", "%s, %s", model.Plural(d.Cores, "core"), cmdutil.Size(d.MemoryMiB))
 		field(w, "", d.Overhead.Explain(d.MemoryMiB))
 	}
-	if d.Supervise {
-		failures := model.Plural(d.Failures, "failure")
-		if d.Failures == model.MaxFailuresKept {
+	if v.Supervise {
+		failures := model.Plural(v.Failures, "failure")
+		if v.Failures == model.MaxFailuresKept {
 			failures = "at least " + failures
 		}
 		field(w, "supervised", "yes, with "+failures)
-	} else if d.Retries != nil {
-		fieldf(w, "failures", "%d", d.Failures)
+	} else if v.Retries != nil {
+		fieldf(w, "failures", "%d", v.Failures)
 	}
-	older := max(0, len(d.Apps)-model.MaxDriverAttempts)
+	older := max(0, len(v.Apps)-model.MaxDriverAttempts)
 	if older > 0 {
 		fieldf(w, "application", "(%d older ones are listed by -o json)", older)
 	}
-	for _, id := range d.Apps[older:] {
+	for _, id := range v.Apps[older:] {
 		field(w, "application", string(id))
 	}
 }
 
 // printExecutors prints the number and the size of a job's executors.
 func printExecutors(w io.Writer, v api.JobView) {
-	hasExecutors := v.ClusterDriver == nil || len(v.ClusterDriver.Apps) > 0
+	hasExecutors := v.Driver == nil || len(v.Apps) > 0
 	if hasExecutors && !v.Evicted {
 		size := cmdutil.Size(v.MemoryMiB) + " each"
 		if v.ExecutorCores > 0 {

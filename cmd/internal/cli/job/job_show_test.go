@@ -52,8 +52,8 @@ peak memory 300m in the largest process, which was allocated 1g
 func TestJobShow_OmitsWhatSaysNothing(t *testing.T) {
 	v := api.JobView{
 		State: model.JobFinished, Terminal: true, Reason: "exit code 0",
-		JobSpecView:   api.JobSpecView{ProcessView: api.ProcessView{Disconnect: string(model.DisconnectKeep)}},
-		ClusterDriver: &api.DriverView{Attempts: []api.ExecutorView{{PID: 77}}},
+		JobSpecView: api.JobSpecView{ProcessView: api.ProcessView{Disconnect: string(model.DisconnectKeep)}},
+		Driver:      &api.DriverProcess{}, Attempts: []api.ExecutorView{{PID: 77}},
 	}
 	var out strings.Builder
 	err := (&cmdutil.Output{Format: cmdutil.FormatWide}).Print(&out, v, func(w io.Writer) error { return printJob(w, v) })
@@ -102,9 +102,8 @@ func TestJobShow_BeginsWithTheStateAndFitsTheWidth(t *testing.T) {
 		Wait:        &api.WaitView{Text: longText, Never: true, AgeMs: 200_400},
 		JobSpecView: api.JobSpecView{DriverAddr: "d1:4000", UIURL: "http://d1:4040\x1b[2J", ProcessView: api.ProcessView{Retries: new(2)}},
 		Executors:   []api.ExecutorView{failed, process(longAppID, 100, model.ExecutorDecommissioning)},
-		ClusterDriver: &api.DriverView{
-			Command: strings.Fields(longText), Apps: []model.JobID{longAppID}, Attempts: []api.ExecutorView{process(longDriverID, 1, model.ExecutorRunning)},
-		},
+		Driver:      &api.DriverProcess{Command: strings.Fields(longText)},
+		Apps:        []model.JobID{longAppID}, Attempts: []api.ExecutorView{process(longDriverID, 1, model.ExecutorRunning)},
 	}
 	rest := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v) })
 	for _, want := range []string{

@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // NewKill returns the `hearth kill` command.
@@ -218,9 +217,8 @@ func (k *killer) awaitStopping(user string) error {
 		}
 		var ids []model.JobID
 		for _, job := range list.Jobs {
-			killing := job.ClusterDriver != nil && job.ClusterDriver.State == driverstate.Killing
 			lingers := job.Terminal && job.Stopping > 0
-			if killing || lingers {
+			if job.Killing || lingers {
 				ids = append(ids, job.ID)
 			}
 		}
@@ -337,7 +335,7 @@ func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (killT
 	if err != nil {
 		return killTarget{}, cmdutil.Usagef("%w", err)
 	}
-	if job.ClusterDriver != nil {
+	if job.Driver != nil {
 		ref.Job, err = namedApp(job, id)
 		if err != nil {
 			return killTarget{}, err

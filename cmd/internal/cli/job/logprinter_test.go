@@ -134,7 +134,7 @@ type endedDriver struct{ waiter }
 
 func (endedDriver) WaitJob(_ context.Context, id model.JobID, _ uint64) (api.JobView, error) {
 	attempts := []api.ExecutorView{{Job: id, ID: 1, Worker: "w", Terminal: true, Cause: model.CauseClean}}
-	return api.JobView{ID: id, Terminal: true, ClusterDriver: &api.DriverView{ID: id, Attempt: 1, Terminal: true, Attempts: attempts}}, nil
+	return api.JobView{ID: id, Terminal: true, Driver: &api.DriverProcess{}, Attempt: 1, Attempts: attempts}, nil
 }
 
 func TestFollow_WritesWholeLinesOnlyIfTheStreamsAreMerged(t *testing.T) {

@@ -209,7 +209,7 @@ type logTarget struct {
 }
 
 // wholeClusterJob reports whether a search covers a driver and its applications.
-func (t logTarget) wholeClusterJob() bool { return t.job.ClusterDriver != nil && !t.chosen.only }
+func (t logTarget) wholeClusterJob() bool { return t.job.Driver != nil && !t.chosen.only }
 
 func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.Duration) (logTarget, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -222,7 +222,7 @@ func (a logArgument) resolve(ctx context.Context, c searchClient, timeout time.D
 		a.job, a.chosen = a.text, selection{}
 	}
 	target := logTarget{text: a.job, job: job, named: progressOf(job), chosen: a.chosen}
-	if job.ClusterDriver == nil {
+	if job.Driver == nil {
 		return target, nil
 	}
 	id, err := namedApp(job, a.job)
@@ -247,7 +247,7 @@ func namedApp(job api.JobView, text string) (model.JobID, error) {
 		return "", nil
 	}
 	var apps []model.JobID
-	for _, id := range job.ClusterDriver.Apps {
+	for _, id := range job.Apps {
 		if string(id) == text {
 			return id, nil
 		}

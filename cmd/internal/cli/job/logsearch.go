@@ -123,7 +123,7 @@ func (g *logSearch) partsOf(ctx context.Context, target logTarget) ([]progress, 
 		return []progress{target.named}, nil
 	}
 	// The merged view does not say how many executors each application has evicted.
-	driver := target.job.ClusterDriver
+	driver := target.job
 	parts := make([]progress, 1+len(driver.Apps))
 	parts[0] = progressOf(target.job)
 	submitted := make([]string, len(driver.Apps)) // empty for an application that has just left the history
@@ -350,7 +350,7 @@ func (g *logSearch) follow(ctx context.Context, out *logPrinter, target logTarge
 			if err != nil {
 				return err
 			}
-			for _, id := range job.ClusterDriver.Apps {
+			for _, id := range job.Apps {
 				start(progress{id: string(id)})
 			}
 		}

@@ -24,7 +24,7 @@ type sendChunk = func(api.LogChunk) error
 type fakeJob struct {
 	waiter
 	readLogFunc
-	driver   func() api.DriverView // nil unless the job is in cluster mode
+	driver   func() api.JobView // nil unless the job is in cluster mode
 	apps     []api.JobView
 	noMaster bool
 	history  api.JobsResponse
@@ -50,7 +50,8 @@ func (j *fakeJob) Job(_ context.Context, req api.JobRequest) (api.JobView, error
 		return j.apps[0], nil
 	case !req.RecordOnly || model.IsDriver(model.JobID(req.ID)):
 		d := j.driver()
-		return api.JobView{ID: d.ID, Name: d.Name, Terminal: d.Terminal, ClusterDriver: &d}, nil
+		d.Driver = &api.DriverProcess{}
+		return d, nil
 	}
 	return j.apps[slices.IndexFunc(j.apps, func(a api.JobView) bool { return string(a.ID) == req.ID })], nil
 }
@@ -126,8 +127,8 @@ func wantTexts(t *testing.T, got string, texts ...string) {
 // Only the history's records are left of this job.
 func TestLogs_SelectsProcessesOfAJobInClusterMode(t *testing.T) {
 	job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{endedApp("app-11", 2, 1), endedApp("app-22", 1, 1)}}
-	job.driver = func() api.DriverView {
-		return api.DriverView{
+	job.driver = func() api.JobView {
+		return api.JobView{
 			ID: "driver-1", Name: "etl/daily", Terminal: true, Evicted: true, Attempt: 2, EvictedAttempts: 1,
 			Attempts: []api.ExecutorView{exited("driver-1", 2)}, Apps: []model.JobID{"app-11", "app-22"},
 		}
@@ -309,8 +310,8 @@ func TestSearch_FollowIncludesNewApplications(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{endedApp("app-1", 1, 1), endedApp("app-2", 1, 1)}}
-		job.driver = func() api.DriverView {
-			d := api.DriverView{
+		job.driver = func() api.JobView {
+			d := api.JobView{
 				ID: "driver-1", Attempt: 2, Terminal: time.Since(start) > time.Minute, Apps: []model.JobID{"app-1"},
 				Attempts: []api.ExecutorView{exited("driver-1", 1), exited("driver-1", 2)},
 			}
@@ -347,8 +348,8 @@ func TestSearch_WarnsOfExpiredApplications(t *testing.T) {
 		app := endedApp("app-11", 1, 1)
 		app.SubmittedAt, app.User = hoursAgo(tc.app), tc.user
 		job := &fakeJob{readLogFunc: sayHello, apps: []api.JobView{app}, history: api.JobsResponse{HistoryFull: tc.full, OldestAt: hoursAgo(tc.oldest)}}
-		job.driver = func() api.DriverView {
-			return api.DriverView{
+		job.driver = func() api.JobView {
+			return api.JobView{
 				ID: "driver-1", StartedAt: hoursAgo(tc.driver), Attempt: 1,
 				Attempts: []api.ExecutorView{exited("driver-1", 1)}, Apps: []model.JobID{app.ID},
 			}

@@ -25,7 +25,7 @@ func processTable(w io.Writer, job api.JobView, title string, list []api.Executo
 		Shorten("WORKER", "REASON")
 	for _, e := range list {
 		id, index, exitCode := fmt.Sprint(e.ID), "", ""
-		if job.ClusterDriver != nil && !model.IsDriver(e.Job) { // each application numbers its executors from 0
+		if job.Driver != nil && !model.IsDriver(e.Job) { // each application numbers its executors from 0
 			id = refOf(e).String()
 		}
 		if job.Batch != nil {

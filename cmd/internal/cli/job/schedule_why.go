@@ -11,7 +11,6 @@ import (
 
 // What `hearth why` adds to the masters' explanation, if its argument is the name of a schedule.
 const (
-	whyScheduleKind  api.WhyKind = "schedule"
 	whyScheduleCode  api.WhyCode = "SCHEDULE"
 	whyScheduleState             = "SCHEDULED"
 )
@@ -23,7 +22,7 @@ func explainSchedule(ctx context.Context, c *cmdutil.Session, name string) (api.
 		return api.Why{}, err
 	}
 	why := api.Why{
-		Version: api.ViewVersion, Kind: whyScheduleKind, Name: v.Name, User: v.User, Queue: v.Queue,
+		Version: api.ViewVersion, Kind: v.Kind, DeployMode: v.DeployMode, Name: v.Name, User: v.User, Queue: v.Queue,
 		State: whyScheduleState, SubmittedAt: v.SubmittedAt,
 	}
 	add := func(never bool, format string, args ...any) {

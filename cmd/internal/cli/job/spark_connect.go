@@ -15,7 +15,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 func newSparkConnect(s cmdutil.Streams) *cobra.Command {
@@ -58,24 +57,13 @@ func newConnectList(s cmdutil.Streams) *cobra.Command {
 				if server.Wait != nil {
 					reason = server.Wait.Summary
 				}
-				t.Row(server.User, server.Driver, serverState(server.State), server.Queue,
+				t.Row(server.User, server.Job, cmp.Or(string(server.State), "STOPPED"), server.Queue,
 					cmdutil.Time(server.SubmittedAt), reason, strings.Join(server.Properties, " "))
 			}
 			return t.Flush()
 		}, nil
 	}
 	return cmdutil.ListCommand(s, cmd, call)
-}
-
-// serverState replaces Standalone's words for a driver with those of `hearth job list`.
-func serverState(state driverstate.State) string {
-	switch {
-	case state.Queued():
-		return string(model.JobWaiting)
-	case state == driverstate.Error:
-		return string(model.JobFailed)
-	}
-	return cmp.Or(string(state), "STOPPED")
 }
 
 func newConnectStart(s cmdutil.Streams) *cobra.Command {
@@ -118,15 +106,15 @@ server with "hearth kill JOB".`,
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
-		isOwnAndStarted := func(server api.ConnectServerView) bool { return server.Own && server.Driver != "" }
+		isOwnAndStarted := func(server api.ConnectServerView) bool { return server.Own && server.Job != "" }
 		i := slices.IndexFunc(v.Servers, isOwnAndStarted)
 		if i < 0 {
 			return cmdutil.Done("you have no running Spark Connect server")
 		}
-		if err := c.KillJob(ctx, v.Servers[i].Driver, ""); err != nil {
+		if err := c.KillJob(ctx, v.Servers[i].Job, ""); err != nil {
 			return nil, nil, err
 		}
-		return cmdutil.Done("stopping %s", v.Servers[i].Driver)
+		return cmdutil.Done("stopping %s", v.Servers[i].Job)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }

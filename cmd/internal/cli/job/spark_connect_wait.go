@@ -83,7 +83,7 @@ func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id
 			return fmt.Errorf("your Spark Connect server %s has stopped: %s (see `hearth logs %[1]s`)\n%[3]s",
 				id, cmp.Or(job.Reason, string(job.State)), advice)
 		}
-		registered := job.ClusterDriver != nil && len(job.ClusterDriver.Apps) > 0
+		registered := len(job.Apps) > 0
 		lacksExecutor := why.Waiting && why.Live == 0
 		if registered && !lacksExecutor {
 			return nil

@@ -67,7 +67,7 @@ type starvedDriver struct {
 }
 
 func (starvedDriver) WaitJob(context.Context, model.JobID, uint64) (api.JobView, error) {
-	return api.JobView{ClusterDriver: &api.DriverView{Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}}, nil
+	return api.JobView{Driver: &api.DriverProcess{}, Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}, nil
 }
 
 func (c starvedDriver) Why(context.Context, string) (api.Why, error) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/model"
 )
 
 // lateExecutor serves a finished driver whose executor reports stranded output at a later time.
@@ -22,25 +22,25 @@ func (l lateExecutor) Why(context.Context, string) (api.Why, error) {
 	if time.Now().Before(l.exit) {
 		reason.Code = api.WhyEnding
 	}
-	return api.Why{State: string(driverstate.Finished), Reasons: []api.WhyReason{reason}}, nil
+	return api.Why{State: string(model.JobFinished), Reasons: []api.WhyReason{reason}}, nil
 }
 
 func TestWait_WarnsOfStrandedOutput(t *testing.T) {
 	const warning = "hearth: warning: executor 0 wrote output\n"
 	for _, tc := range []struct {
-		program        string
+		kind           model.Kind
 		exit, wantWait time.Duration
 		want           string
 	}{
-		{"spark-submit", 0, 0, warning},
-		{"spark-submit", time.Second, time.Second, warning},
-		{"spark-submit", time.Hour, executorExitWait, "hearth: not all executors were checked for stranded output; see `hearth why d`\n"},
-		{"python3", time.Second, 0, ""},
+		{model.KindSpark, 0, 0, warning},
+		{model.KindSpark, time.Second, time.Second, warning},
+		{model.KindSpark, time.Hour, executorExitWait, "hearth: not all executors were checked for stranded output; see `hearth why d`\n"},
+		{model.KindBatch, time.Second, 0, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			began := time.Now()
-			p := progressOf(api.JobView{ClusterDriver: &api.DriverView{ID: "d", Terminal: true, Command: []string{tc.program}}})
+			p := progressOf(api.JobView{Driver: &api.DriverProcess{}, ID: "d", Terminal: true, Kind: tc.kind})
 			warnOfStrandedOutput(t.Context(), lateExecutor{exit: began.Add(tc.exit)}, &out, p)
 			if waited := time.Since(began); out.String() != tc.want || waited != tc.wantWait {
 				t.Errorf("got %q after %s, want %+v", out.String(), waited, tc)

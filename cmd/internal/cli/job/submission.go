@@ -108,7 +108,7 @@ func (l *submissionLines) addResources(v api.SubmissionView) {
 	l.addIf(v.Executors > 0, "executors", v.Executors)
 	l.addIf(v.MinExecutors > 0, "min-executors", v.MinExecutors)
 	l.addIf(v.CoresMax > 0, "max-cores", v.CoresMax)
-	l.addIf(v.Kind == model.KindBatch, "completions", v.Completions)
+	l.addIf(v.Completions > 0, "completions", v.Completions)
 	l.add("require", assignments(v.Require)...)
 	l.add("prefer", assignments(v.Prefer)...)
 }
@@ -116,9 +116,9 @@ func (l *submissionLines) addResources(v api.SubmissionView) {
 // submitCommand returns the subcommand that submits this kind of job.
 func submitCommand(v api.SubmissionView) string {
 	switch {
-	case v.Spark:
+	case v.Kind == model.KindSpark:
 		return "hearth spark submit"
-	case v.Kind == model.KindDriver:
+	case v.DeployMode == api.DeployCluster:
 		return "hearth submit --deploy-mode cluster"
 	case v.Kind == model.KindService:
 		return "hearth submit --service"

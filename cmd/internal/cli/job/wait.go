@@ -87,7 +87,7 @@ func awaitJob(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, job ap
 // wholeJob completes a view from WaitJob, which lacks the applications of a driver and the reason for waiting. If the
 // master has failed or lags, it returns record, which still has the result.
 func wholeJob(ctx context.Context, c jobReader, record api.JobView) api.JobView {
-	if record.Terminal && record.ClusterDriver == nil {
+	if record.Terminal && record.Driver == nil {
 		return record
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmdutil.DefaultTimeout)
@@ -115,8 +115,8 @@ func jobExit(w io.Writer, v api.JobView) error {
 		_, _ = fmt.Fprintf(w, "hearth: job %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}
 	switch {
-	case v.ClusterDriver != nil:
-		return cmdutil.Exit(v.ClusterDriver.ExitCode)
+	case v.Driver != nil:
+		return cmdutil.Exit(v.ExitCode)
 	case v.State == model.JobKilled: // regardless of the driver's exit code
 		return cmdutil.Exit(cmdutil.ExitKilled)
 	case v.State != model.JobFinished && v.ExitCode <= 0: // the driver reported no exit code

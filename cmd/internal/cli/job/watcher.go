@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +15,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 // Delays before the first and each further check of why a submission is not placed.
@@ -47,11 +45,11 @@ type progress struct {
 
 // progressOf returns the progress of a job's own processes. Those of a driver are its attempts.
 func progressOf(v api.JobView) progress {
-	if d := v.ClusterDriver; d != nil {
+	if v.Driver != nil {
 		return progress{
-			id: string(d.ID), changeIndex: d.ChangeIndex, placed: d.Attempt > 0, terminal: d.Terminal,
-			executors: d.Attempts, evicted: d.EvictedAttempts, serial: true,
-			spark: slices.Index(d.Command, "spark-submit") == 0 && d.State != driverstate.Killed,
+			id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal,
+			executors: v.Attempts, evicted: v.EvictedAttempts, serial: true,
+			spark: v.Kind == model.KindSpark && v.State != model.JobKilled,
 		}
 	}
 	return progress{

@@ -65,7 +65,7 @@ func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, err
 // printWhy states the job's state, and then each reason and the remedy in a paragraph of its own.
 func printWhy(w io.Writer, v api.Why) error {
 	paragraphs := []string{stateSentence(v)}
-	if v.Never && v.Kind != whyScheduleKind {
+	if v.Never && v.ID != "" {
 		paragraphs[0] += " " + neverSentence(v)
 	}
 	if model.JobState(v.State).Terminal() {
@@ -103,7 +103,7 @@ func printWhy(w io.Writer, v api.Why) error {
 
 // stateSentence names the job and its state, with the number of executors and the time spent waiting.
 func stateSentence(v api.Why) string {
-	if v.Kind == whyScheduleKind {
+	if v.ID == "" {
 		return fmt.Sprintf("Schedule %s has no run on record.", v.Name)
 	}
 	job := fmt.Sprintf("Job %s (%s)", v.ID, v.Name)
@@ -121,7 +121,7 @@ func stateSentence(v api.Why) string {
 	case v.State == string(model.JobWaiting):
 	case v.Waiting && v.Live == 0:
 		text += " without an executor"
-	case v.Kind != api.WhyApp && !v.Waiting: // a driver without applications counts itself
+	case v.DeployMode == api.DeployCluster && !v.Waiting: // a driver without applications counts itself
 	case v.Wanted <= 0 || v.Live > v.Wanted:
 		text += " with " + model.Plural(v.Live, "executor")
 	default:

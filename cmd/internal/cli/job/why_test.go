@@ -20,7 +20,7 @@ func TestWhy_AnswersInSentences(t *testing.T) {
 			State: "WAITING", Wanted: 1, Waiting: true, Never: true, AgeMs: 200_400, Reasons: []api.WhyReason{tooLarge},
 		},
 		"Job j (etl) is RUNNING without an executor, and has waited for 5s.\n\nNone is free.\n\nWait.": {
-			Kind: api.WhyDriver, State: "RUNNING", Waiting: true, AgeMs: 5000, Remedy: "wait",
+			DeployMode: api.DeployCluster, State: "RUNNING", Waiting: true, AgeMs: 5000, Remedy: "wait",
 			Reasons: []api.WhyReason{{Text: "none is free"}, {Text: "1 job is ahead", Detail: true}},
 		},
 		"Job j (etl) is RUNNING with 1 of 4 executors, and has waited for 5s.\n\n" + tooLargeSentence + " Waiting will not change that.\n\nuser_cores is 1.": {
@@ -32,7 +32,7 @@ func TestWhy_AnswersInSentences(t *testing.T) {
 		},
 		"Job j (etl) has FINISHED.": {State: "FINISHED", Text: "FINISHED: terminated"},
 	} {
-		why.ID, why.Name, why.Kind = "j", "etl", api.WhyApp
+		why.ID, why.Name, why.DeployMode = "j", "etl", api.DeployClient
 		if diff := cmp.Diff(want+"\n", printedWithinWidth(t, func(w io.Writer) error { return printWhy(w, why) })); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/driverstate"
 )
 
 const (
@@ -238,7 +237,7 @@ func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left l
 	}
 	active, err := c.Jobs(ctx, api.JobsRequest{User: name, Brief: true})
 	for _, job := range active.Jobs {
-		if d := job.ClusterDriver; d != nil && d.State == driverstate.Killing {
+		if job.Killing {
 			left.drivers = append(left.drivers, string(job.ID))
 		}
 	}
