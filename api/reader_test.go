@@ -1,6 +1,8 @@
 package api
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -52,6 +54,29 @@ func TestReader_Groups(t *testing.T) {
 		r.Groups = groups
 		if got, want := [...]bool{r.Sees(owner), r.MayKill(owner), r.Owns(owner)}, [...]bool{tc.sees, tc.kills, false}; got != want {
 			t.Errorf("%s: sees, kills and owns: got %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestReader_JobHidesPrivateText(t *testing.T) {
+	t.Parallel()
+	const private = "hunter2"
+	processes := []ExecutorView{{Reason: private, StdoutPath: private, StderrPath: private}}
+	job := JobView{
+		ID: "driver-1", User: "ann", Reason: private, HistoryURL: private, JobSpecView: JobSpecView{UIURL: private},
+		Attempts: processes, Executors: processes, Driver: &DriverProcess{Command: []string{private}, MainClass: private},
+	}
+	for _, tc := range []struct {
+		reader Reader
+		want   int
+	}{
+		{Reader{Principal: "bob", Role: model.RoleSubmitter}, 0},
+		{Reader{Principal: "ann", Role: model.RoleSubmitter, OnlyDriver: "driver-2"}, 0},
+		{Reader{Principal: "ann", Role: model.RoleSubmitter, OnlyDriver: "driver-1"}, 11}, // the others have not modified job
+	} {
+		data, err := json.Marshal(tc.reader.Job(job))
+		if err != nil || strings.Count(string(data), private) != tc.want {
+			t.Errorf("%+v: got %s, %v; want %d private texts", tc.reader, data, err, tc.want)
 		}
 	}
 }

@@ -28,7 +28,8 @@ func scheduleFake() *fakeSource {
 	s.schedules = []api.ScheduleView{
 		{Name: "calm", User: "ada", Kind: model.KindBatch, Cron: "@daily", TimeZone: "UTC", Next: []string{"2026-12-01T00:00:00Z"}},
 		{
-			Name: "etl/nightly", User: "ada", Queue: "batch", Kind: model.KindDriver, Cron: "0 2 * * *", TimeZone: "Europe/Berlin", Notify: "data",
+			Name: "etl/nightly", User: "ada", Queue: "batch", Kind: model.KindSpark, DeployMode: api.DeployCluster,
+			Cron: "0 2 * * *", TimeZone: "Europe/Berlin", Notify: "data",
 			Next:     []string{"2026-12-01T02:00:00+01:00", "2026-12-02T02:00:00+01:00", "2026-12-03T02:00:00+01:00"},
 			Problems: []string{`secret "db" does not exist`},
 			Runs: []api.RunView{

@@ -89,7 +89,7 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 			time.Sleep(5 * time.Second) // for the replacement
 		}
 		jobs := runJSON[api.JobsResponse](s, "job", "list").Jobs
-		if len(jobs) != 1 || jobs[0].Kind != model.KindDriver || jobs[0].Allocated.Cores != 2 || jobs[0].Running != 1 {
+		if len(jobs) != 1 || jobs[0].Kind != model.KindService || jobs[0].Allocated.Cores != 2 || jobs[0].Running != 1 {
 			t.Errorf("got %+v, want one job with a driver and an executor", jobs)
 		}
 		s.want("kill "+string(first), 0, "stopping "+id)
@@ -98,9 +98,9 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		var totals []int64
 		for _, phase := range []string{"ended", "evicted"} {
 			for _, job := range ways {
-				s.want("job show "+job, 0, id+"  etl.py (etl)  KILLED", "1 attempt\n", "peak size   2 executors, 3 cores, 256m")
+				s.want("job show "+job, 0, id+"  etl.py (etl)  KILLED", "attempts    1\n", "peak size   2 executors, 3 cores, 256m")
 				s.want("why "+job, 0, "Job "+id+" (etl.py) was KILLED")
-				s.want("job show "+job, 0, id, "application "+string(first), "the driver's own process")
+				s.want("job show "+job, 0, id, "application "+string(first))
 				s.want("wait "+job, cmdutil.ExitKilled, id)
 				s.want("kill "+job, 0, id+" (already KILLED)")
 			}
@@ -403,5 +403,37 @@ func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
 		if diff := cmp.Diff([]int{-1, -1}, got); diff != "" {
 			t.Errorf("exit codes of the job and the attempt (-want +got):\n%s", diff)
 		}
+	})
+}
+
+func TestSimJob_HasOneKindEverywhere(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		want := func(kind string, commands ...string) {
+			t.Helper()
+			for _, command := range commands {
+				v := runJSON[map[string]any](s, strings.Fields(command)...)
+				if got := fmt.Sprint(v["kind"], "/", v["deploy_mode"]); got != kind {
+					t.Errorf("%s: got %s, want %s", command, got, kind)
+				}
+			}
+		}
+		kinds := map[string]string{} // by ID
+		for kind, command := range map[string]string{
+			"spark/cluster":   "spark submit --detach s3a://jobs/etl.py",
+			"batch/cluster":   "submit --deploy-mode cluster -- sleep forever",
+			"service/cluster": "submit --deploy-mode cluster --supervise -- sleep forever",
+			"batch/":          "submit -- sleep forever",
+		} {
+			id := strings.TrimSpace(s.match(command, 0))
+			want(kind, "job show "+id, "why "+id, "job show --submission "+id)
+			s.want("kill --wait "+id, 0)
+			kinds[id] = kind
+		}
+		s.evictTerminated(client.UserName())
+		for id, kind := range kinds {
+			want(kind, "job show "+id, "why "+id, "job show --submission "+id)
+		}
+		s.want("spark submit --name nightly --schedule @yearly s3a://jobs/etl.py", 0)
+		want("spark/cluster", "schedule show nightly", "why nightly", "schedule show --submission nightly")
 	})
 }
