@@ -9,11 +9,14 @@ plugins:
     exclude_types:
       - hearth.api.v1.Jobs # served only over HTTP
       - hearth.api.v1.Schedules
+      - hearth.api.v1.Workers
   - local: .cache/tools/bin/protoc-gen-openapiv2
     out: proto
     types:
       - hearth.api.v1.Jobs
       - hearth.api.v1.Schedules
+      - hearth.api.v1.Workers
+      - hearth.api.v1.ErrorResponse
     strategy: all
     opt:
       - grpc_api_configuration=proto/api/v1/http.yaml

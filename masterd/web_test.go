@@ -168,7 +168,7 @@ func TestHTTP_RoleOfEachCredential(t *testing.T) {
 		"client":    ca.Source(t, tlsconf.RoleClient, "alice").Client(),
 		"worker":    ca.Source(t, tlsconf.RoleWorker, "w1").Client(),
 	}
-	const viewers, operators = "/v1/schema", "/debug/pprof/cmdline"
+	const viewers, operators = "/v1/openapi.json", "/debug/pprof/cmdline"
 	for _, tc := range []struct {
 		certOptional bool
 		want         map[string]int // by client and path

@@ -1,9 +1,7 @@
 package web
 
 import (
-	"encoding/json"
 	"io"
-	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -183,46 +181,6 @@ func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
 		method, path, _ := strings.Cut(target, " ")
 		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {
 			t.Errorf("%s: status %d, want 200", target, w.Code)
-		}
-	}
-}
-
-// The handlers are written by hand, so this checks them against the generated document.
-func TestOpenAPI_MatchesHandlers(t *testing.T) {
-	h := handlerOf(newFake())
-	var doc struct {
-		Paths       map[string]map[string]any
-		Definitions map[string]struct {
-			Properties map[string]struct{ Type string }
-		}
-	}
-	if err := json.Unmarshal([]byte(get(t, h, "/v1/openapi.json")), &doc); err != nil || len(doc.Paths) == 0 {
-		t.Fatalf("got %d paths, error %v", len(doc.Paths), err)
-	}
-	for path, methods := range doc.Paths {
-		for method := range methods {
-			method = strings.ToUpper(method)
-			r, _ := http.NewRequest(method, path, nil)
-			if _, pattern := h.mux.Handler(r); pattern != method+" "+path {
-				t.Errorf("%s %s is served by %q", method, path, pattern)
-			}
-		}
-	}
-	served := maps.Clone(currentSchema().Responses["/v1/jobs/{id}"])
-	for _, path := range []string{"/v1/schedules/{user}/{name}", "/v1/webhooks", "/v1/jobs/{id}/submission", "/v1/jobs/{id}/why", "/v1/jobs"} {
-		maps.Copy(served, currentSchema().Responses[path])
-	}
-	for message, prefix := range map[string]string{
-		"Job": "job.", "Executor": "job.executors.", "Driver": "job.cluster_driver.", "Wait": "job.wait.", "Explanation": "", "ListResponse": "",
-		"Schedule": "schedule.", "Run": "schedule.runs.", "Webhook": "webhooks.", "Submission": "",
-	} {
-		if len(doc.Definitions[message].Properties) == 0 {
-			t.Errorf("the document lacks %s", message)
-		}
-		for name, field := range doc.Definitions[message].Properties {
-			if got := served[prefix+name]; !strings.HasPrefix(got, field.Type) {
-				t.Errorf("%s%s: served as %q, documented as %q", prefix, name, got, field.Type)
-			}
 		}
 	}
 }

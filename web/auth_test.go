@@ -66,7 +66,7 @@ func TestAuth_RequiresToken(t *testing.T) {
 	program := func(r *http.Request) { r.Header.Set("Accept", "application/json") }
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/jobs", "/jobs/app-20261130120000-0001", "/json", "/json/workers", "/v1/cluster", "/v1/masters",
-		"/v1/workers", "/v1/jobs", "/v1/alarms", "/v1/schema", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
+		"/v1/workers", "/v1/jobs", "/v1/alarms", "/v1/openapi.json", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
 		"/queues", "/v1/queues",
 		"/masters", "/usage", "/secrets", "/users", "/jobs/" + someApp + "/search?q=line", someLog + "/search?q=line",
 	} {

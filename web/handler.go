@@ -173,7 +173,6 @@ func (h *Handler) registerProtected() {
 	h.mux.Handle("GET /v1/openapi.json", h.admit(h.bounded(v1OpenAPI)))
 	// This read waits for the leader, so it must not hold one of the slots that pages need.
 	h.mux.Handle("GET /v1/webhooks", h.admit(h.limited(h.actions, h.v1Webhooks)))
-	h.mux.Handle("GET /v1/schema", h.admit(h.bounded(h.v1Schema)))
 	h.mux.Handle("GET /v1/logs/{job}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
 	h.mux.Handle("GET /events", h.admit(http.HandlerFunc(h.events)))
 	if h.cfg.Metrics != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/test/support/openapitest"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
@@ -95,7 +97,7 @@ func readFile(t *testing.T, path string) string {
 func interfaces(t *testing.T) []string {
 	t.Helper()
 	lines := commandLines(cli.Tree(cmdutil.Streams{}))
-	lines = append(lines, outputLines(readFile(t, "../internal/cli/testdata/schema.golden"))...)
+	lines = append(lines, jsonLines(t)...)
 	for page, row := range map[string]string{
 		"configuration": "(?m)^\\| `([^`]+)` \\|",
 		"metrics":       "(?m)^\\| `([^`]+)` \\| (\\w+)",
@@ -104,22 +106,14 @@ func interfaces(t *testing.T) []string {
 			lines = append(lines, page+" "+strings.Join(m[1:], " "))
 		}
 	}
-	var schema struct{ Responses map[string]map[string]string }
-	if err := json.Unmarshal([]byte(readFile(t, "../../web/schema.json")), &schema); err != nil {
-		t.Fatal(err)
-	}
-	for path, fields := range schema.Responses {
-		for name, kind := range fields {
-			lines = append(lines, fmt.Sprintf("http %s .%s %s", path, name, kind))
-		}
-	}
 	slices.Sort(lines)
 	return slices.Compact(lines)
 }
 
 // commandLines lists cmd, its subcommands and their flags.
 func commandLines(cmd *cobra.Command) []string {
-	if cmd.Hidden {
+	unpromised := []string{"hearth run", "hearth operator simulate"}
+	if cmd.Hidden || slices.Contains(unpromised, cmd.CommandPath()) {
 		return nil
 	}
 	lines := []string{cmd.CommandPath()}
@@ -138,21 +132,27 @@ func commandLines(cmd *cobra.Command) []string {
 	return lines
 }
 
-// outputLines flattens the indented schema of -o json, for each command that prints a type.
-func outputLines(schema string) (lines []string) {
-	var commands, path []string
-	for line := range strings.Lines(schema) {
-		depth := (len(line) - len(strings.TrimLeft(line, " "))) / 2
-		line = strings.TrimSpace(line)
-		if depth == 0 {
-			commands = strings.Split(line, ", ")
-			continue
+// jsonLines lists the routes and the fields of the OpenAPI document, and what -o json promises.
+func jsonLines(t *testing.T) (lines []string) {
+	t.Helper()
+	doc := openapitest.Load(t)
+	for route, message := range doc.Responses() {
+		lines = append(lines, fmt.Sprintf("http %s returns %s", route, cmp.Or(message, "text")))
+		method, path, _ := strings.Cut(route, " ")
+		for _, parameter := range doc.Paths[path][strings.ToLower(method)].Parameters {
+			if parameter.In == "query" {
+				lines = append(lines, fmt.Sprintf("http %s takes %s", route, parameter.Name))
+			}
 		}
-		line, _, _ = strings.Cut(line, ",")
-		name, kind, _ := strings.Cut(line, ": ")
-		path = append(path[:depth-1], name)
-		for _, command := range commands {
-			lines = append(lines, fmt.Sprintf("json %s .%s %s", command, strings.Join(path, "."), kind))
+	}
+	for message, definition := range doc.Definitions {
+		for name, field := range definition.Properties {
+			lines = append(lines, fmt.Sprintf("json %s.%s %s", message, name, field))
+		}
+	}
+	for command, promises := range openapitest.Outputs(t, "../../docs/reference/compatibility.md") {
+		for _, promise := range promises {
+			lines = append(lines, fmt.Sprintf("output of %s has %s", command, promise))
 		}
 	}
 	return lines

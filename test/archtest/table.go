@@ -281,6 +281,7 @@ func layers() map[string]Layer {
 		"test/testcluster":           {top, "simulated clusters"},
 		"test/support/testhost":      {top, "a root worker's host with simulated users"},
 		"test/support/testport":      {0, "TCP ports that no other test can get"},
+		"test/support/openapitest":   {top, "checks views against the OpenAPI document"},
 		"test/support/teststate":     {top, "replicated state and callers for unit tests"},
 		"test/support/testtier":      {0, "divides tests into short and long"},
 		"web":                        {5, "web UI, JSON API and metrics"},

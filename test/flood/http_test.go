@@ -99,7 +99,6 @@ func webEntries() []entry {
 		{name: "GET /v1/usage", kind: reads, request: query("by", "job")},
 		{name: "GET /v1/alarms", kind: reads, request: plain},
 		{name: "GET /v1/webhooks", kind: reads, request: plain},
-		{name: "GET /v1/schema", kind: reads, request: plain},
 		{name: "GET /v1/openapi.json", kind: reads, request: plain},
 		{name: "GET /v1/logs/{job}/{executor}/{stream}", kind: findsNothing, request: app},
 

@@ -3,14 +3,11 @@ package cli
 import (
 	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
@@ -18,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/job"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
+	"github.com/hearthd/hearth/test/support/openapitest"
 	"github.com/hearthd/hearth/workerd/admin"
 )
 
@@ -27,7 +25,7 @@ var jsonOutputs = []struct {
 	view    any
 }{
 	{"job show, rerun, schedule run, spark submit, submit, wait", api.JobView{}},
-	{"job show --submission", api.SubmissionView{}},
+	{"job show --submission, schedule show --submission", api.SubmissionView{}},
 	{"job show --url", job.JobURLView{}},
 	{"spark connect start, spark connect restart", job.ConnectStartedView{}},
 	{"cluster current", operator.CurrentClusterView{}},
@@ -65,33 +63,36 @@ var jsonOutputs = []struct {
 	{"user remove", operator.RemovalView{}},
 	{"version", cmdutil.VersionView{}},
 	{"worker status, worker restart, worker drain --self", admin.Status{}},
+	{"webhook list", api.WebhooksView{}},
 	{"why", api.Why{}},
 	{"worker list", operator.WorkersView{}},
 }
 
-// Removing, renaming or retyping a field breaks scripts. Record new fields with -update.
-func TestJSON_Schema(t *testing.T) {
-	var b strings.Builder
-	for _, v := range jsonOutputs {
-		fmt.Fprintf(&b, "%s\n", v.command)
-		fields(&b, "  ", reflect.TypeOf(v.view))
-	}
-	path := filepath.Join("testdata", "schema.golden")
-	if *update {
-		if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
-			t.Fatal(err)
+func TestJSON_HasWhatIsPromised(t *testing.T) {
+	views := map[string]any{}
+	for _, output := range slices.Backward(jsonOutputs) { // the first entry of a command is its usual output
+		for command := range strings.SplitSeq(output.command, ", ") {
+			views[command] = output.view
 		}
 	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), b.String()); diff != "" {
-		t.Errorf("JSON schema changed (-recorded +current); fields may only be added, with -update:\n%s", diff)
+	doc := openapitest.Load(t)
+	for command, promises := range openapitest.Outputs(t, "../../../docs/reference/compatibility.md") {
+		view, known := views[command]
+		if !known {
+			t.Fatalf("jsonOutputs lacks %q", command)
+		}
+		for _, promise := range promises {
+			path, isPath := strings.CutPrefix(promise, ".")
+			if !isPath {
+				doc.Check(t, promise, view)
+			} else if openapitest.Field(reflect.TypeOf(view), path) == nil {
+				t.Errorf("hearth %s -o json lacks %s", command, promise)
+			}
+		}
 	}
 }
 
-var update = flag.Bool("update", false, "update schema.golden and docs/reference/cli.md")
+var update = flag.Bool("update", false, "update docs/reference/cli.md")
 
 // fields lists the JSON fields of a struct with their kinds, nested ones
 // indented.
@@ -146,11 +147,11 @@ func kindOf(t reflect.Type) (kind string, nested reflect.Type) {
 }
 
 func TestJSON_FieldNames(t *testing.T) {
-	golden, err := os.ReadFile(filepath.Join("testdata", "schema.golden"))
-	if err != nil {
-		t.Fatal(err)
+	var b strings.Builder
+	for _, v := range jsonOutputs {
+		fields(&b, "", reflect.TypeOf(v.view))
 	}
-	for line := range strings.Lines(string(golden)) {
+	for line := range strings.Lines(b.String()) {
 		name, _, field := strings.Cut(strings.TrimSpace(line), ": ")
 		if field && (name == "" || name != strings.ToLower(name)) || strings.Contains(line, "UNEXPECTED") {
 			t.Errorf("%q: want a name in snake_case and a kind that JSON has", line)

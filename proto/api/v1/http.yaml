@@ -43,3 +43,5 @@ http:
       post: /v1/schedules/{user}/{name}/resume
     - selector: hearth.api.v1.Schedules.DeleteSchedule
       post: /v1/schedules/{user}/{name}/delete
+    - selector: hearth.api.v1.Workers.ListWorkers
+      get: /v1/workers

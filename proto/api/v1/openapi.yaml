@@ -6,6 +6,8 @@ openapiOptions:
         info:
           title: Hearth HTTP API
           version: v1
+          description: >-
+            Responses have further fields, which may change in any release. A field that is empty may be absent.
         securityDefinitions:
           security:
             token:
@@ -18,10 +20,10 @@ openapiOptions:
               token: {}
         responses:
           default:
-            description: An error, as plain text.
+            description: An error.
             schema:
               jsonSchema:
-                type: [STRING]
+                ref: .hearth.api.v1.ErrorResponse
   method:
     - method: hearth.api.v1.Jobs.Logs
       option:
