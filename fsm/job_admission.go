@@ -78,9 +78,11 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 			}
 		}
 		var ids []string
+		seen := map[model.JobID]bool{}
 		t.jobs.walk(nil, func(a *model.Job) bool {
-			if !a.State.Terminal() && a.Spec.Queue == q.Name {
-				ids = append(ids, string(a.ID))
+			id := ListedID(a)
+			if !a.State.Terminal() && a.Spec.Queue == q.Name && !seen[id] {
+				ids, seen[id] = append(ids, string(id)), true
 			}
 			return true
 		})

@@ -138,6 +138,10 @@ func (t *tx) reasonOf(j *model.Job) string {
 // blameWindowMs is how long before a driver's failure an executor must have failed to be named as its cause.
 const blameWindowMs = 60 * 1000
 
+// ListedID returns the ID by which users know a job, and by which messages name it. For the application of a
+// cluster-mode job, that is the driver's.
+func ListedID(j *model.Job) model.JobID { return cmp.Or(j.Spec.MergedInto(), j.ID) }
+
 // JobReason returns the reason for the state of the job that d leads. A driver whose executors fail often says
 // no more than "exit code 1", so the reason then begins with the first of those failures. a is the driver's
 // latest application, and may be nil.
@@ -147,7 +151,8 @@ func JobReason(d *model.Job, a *model.Job) string {
 		return d.Reason
 	}
 	attempt := d.Finished[len(d.Finished)-1]
-	diagnosed := attempt.ReasonCode != "" || strings.Contains(d.Reason, string(a.ID))
+	quotesApp := strings.Contains(d.Reason, appFailed) || strings.Contains(d.Reason, string(a.ID))
+	diagnosed := attempt.ReasonCode != "" || quotesApp
 	// Those who may read the driver's reason may not have access to another queue.
 	related := a.Spec.Attempt == int(attempt.ID) && a.Spec.QueueName() == d.Spec.QueueName()
 	if diagnosed || !related || attempt.Cause != model.CauseApp {

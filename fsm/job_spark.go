@@ -32,6 +32,9 @@ func (t *tx) stopContext(a *model.Job, reason string) {
 	app.Reason = model.TrimReason(fmt.Sprintf("%s; waiting for driver %s to exit", reason, app.Spec.Driver))
 }
 
+// appFailed precedes the reason of an application in that of its cluster-mode job, which users know by another ID.
+const appFailed = "the application failed: "
+
 // failApp fails an application for a reason that the cluster has found. If a Spark driver decides its
 // outcome, that driver's attempt fails instead: a program could ignore the error and exit with 0.
 func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
@@ -41,7 +44,7 @@ func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
 		return
 	}
 	t.stopContext(a, reason)
-	if e, ok := t.killProcess(d.Ref(), fmt.Sprintf("application %s failed: %s", a.ID, reason)); ok {
+	if e, ok := t.killProcess(d.Ref(), appFailed+reason); ok {
 		e.Cause = model.CauseApp
 	}
 }

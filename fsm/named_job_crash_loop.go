@@ -36,8 +36,7 @@ func (t *tx) noteAppFailure(a *model.Job) {
 	if _, alive := t.findProcess(d.Ref()); !alive || d.Killing {
 		return // the application ends because its driver does
 	}
-	reason := fmt.Sprintf("application %s failed: %s", a.ID, a.Reason)
-	t.noteCrash(d, t.appsKeepFailing(d), t.tick-a.SubmittedTick, reason)
+	t.noteCrash(d, t.appsKeepFailing(d), t.tick-a.SubmittedTick, appFailed+a.Reason)
 }
 
 // appsKeepFailing reports whether the latest applications of d to terminate have all failed recently.

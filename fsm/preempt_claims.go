@@ -59,7 +59,8 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	stopped, tenant := slices.Concat(victims...), j.Tenant()
 	t.addHolds(j, c.Holds...)
 	for _, v := range stopped {
-		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", j.ID, tenant.User, tenant.Queue))
+		t.evict(v.Executor,
+			fmt.Sprintf("preempted for %s of user %s in queue %s", ListedID(j), tenant.User, tenant.Queue))
 		if v.returned > 0 { // dropStaleHolds drops it if its job no longer wants it
 			smaller := model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned}
 			t.addHolds(t.jobOf(v.Executor), smaller)

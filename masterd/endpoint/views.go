@@ -237,7 +237,7 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 	var apps []string
 	v.ActiveApps(func(a *model.Job) bool {
 		if needsShuffleService(a, w.Offer.Hostname, v.Worker) {
-			apps = append(apps, string(a.ID))
+			apps = append(apps, string(fsm.ListedID(a)))
 		}
 		return true
 	})
