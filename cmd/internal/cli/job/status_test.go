@@ -85,7 +85,7 @@ type starvedDriver struct {
 }
 
 func (starvedDriver) WaitJob(context.Context, model.JobID, uint64) (api.JobView, error) {
-	return api.JobView{ClusterDriver: &api.DriverView{ID: "driver-1", Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}}, nil
+	return api.JobView{ID: "driver-1", Driver: &api.DriverProcess{}, Attempt: 1, Attempts: []api.ExecutorView{{ID: 1}}}, nil
 }
 
 func (c starvedDriver) Why(context.Context, string) (api.Why, error) {
