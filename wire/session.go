@@ -147,6 +147,8 @@ func (r *LaunchRequest) HeapMiB() int64 { return r.MemoryMiB - r.OverheadMiB }
 type LaunchSpec struct {
 	model.ProcessSpec
 	Kind model.Kind
+	// MergedInto is the cluster-mode job that the application is a part of, if any; see model.Kind.MergedInto.
+	MergedInto model.JobID
 	// Completions, DriverAddr and DriverCert are as in model.JobSpec.
 	Completions int
 	DriverAddr  string

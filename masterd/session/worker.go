@@ -663,6 +663,7 @@ func launchSpec(v *fsm.View, id model.JobID) (spec wire.LaunchSpec, found bool) 
 	spec = wire.LaunchSpec{
 		ProcessSpec: j.Spec.ProcessSpec, Kind: j.Spec.Kind, Completions: j.Spec.Completions,
 		DriverAddr: j.Spec.DriverAddr, DriverCert: j.Spec.DriverCert, Spark: j.Spec.Spark,
+		MergedInto: j.Spec.MergedInto(),
 	}
 	spec.Python, spec.PythonLock = v.Python(id)
 	spec.KillGraceMs = cmp.Or(spec.KillGraceMs, v.Settings().KillGraceMs)

@@ -3615,6 +3615,7 @@ func pClusterv1LaunchSpecToWireLaunchSpec(source *v1.LaunchSpec) wire.LaunchSpec
 	if source != nil {
 		wireLaunchSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		wireLaunchSpec.Kind = model.Kind((*source).Kind)
+		wireLaunchSpec.MergedInto = model.JobID((*source).MergedInto)
 		wireLaunchSpec.Completions = decodeInt((*source).Completions)
 		wireLaunchSpec.DriverAddr = (*source).DriverAddr
 		wireLaunchSpec.DriverCert = (*source).DriverCert
@@ -4171,6 +4172,7 @@ func wireLaunchSpecToPClusterv1LaunchSpec(source wire.LaunchSpec) *v1.LaunchSpec
 	clusterv1LaunchSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1LaunchSpec.PythonLock = source.PythonLock
 	clusterv1LaunchSpec.NeedsEventLog = source.NeedsEventLog
+	clusterv1LaunchSpec.MergedInto = modelJobIDToString(source.MergedInto)
 	return &clusterv1LaunchSpec
 }
 

@@ -3,6 +3,7 @@
 package launcher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,6 +28,7 @@ import (
 
 // Environment variables set for launched processes, in addition to those in package supervisor.
 const (
+	EnvJobID          = "HEARTH_JOB_ID"
 	EnvCores          = "HEARTH_CORES"
 	EnvMemoryMiB      = "HEARTH_MEMORY_MIB"
 	EnvKillGraceMs    = "HEARTH_KILL_GRACE_MS"
@@ -251,6 +253,7 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 		env[supervisor.EnvAppID] = string(lr.Ref.Job)
 		env[supervisor.EnvExecutorID] = strconv.Itoa(int(lr.Ref.Executor))
 	}
+	env[EnvJobID] = string(cmp.Or(lr.Spec.MergedInto, lr.Ref.Job))
 	setJobVariables(env, lr)
 	if lr.Spec.ScheduledTime != "" {
 		env[model.EnvScheduledTime] = lr.Spec.ScheduledTime

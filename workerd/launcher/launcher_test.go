@@ -28,7 +28,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		Ref: ref(3), Cores: 2, MemoryMiB: 512, Secret: "s3cret", MasterAddr: []string{"m1:1", "m2:2"},
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga.x": {"a"}},
 		Spec: wire.LaunchSpec{
-			Kind: model.KindTasks, DriverAddr: "d:9",
+			Kind: model.KindTasks, DriverAddr: "d:9", MergedInto: "driver-1",
 			ProcessSpec: model.ProcessSpec{
 				Command: model.Command{Env: []string{"LANG=de", "HEARTH_WORKER_ID=forged", "EMPTY="}},
 				Files:   []model.File{{Name: "bin/run.sh", Mode: 0o750, Data: []byte("#!")}, {Name: "conf", Mode: 0o400}},
@@ -43,6 +43,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	want := []string{
 		"CUDA_VISIBLE_DEVICES=0,1", "EMPTY=", "GPU_DEVICE_ORDINAL=0,1",
 		"HEARTH_APP_ID=" + string(app1), "HEARTH_CORES=2", "HEARTH_DRIVER_ADDR=d:9", "HEARTH_EXECUTOR_ID=3",
+		"HEARTH_JOB_ID=driver-1",
 		"HEARTH_LOCAL_DIRS=" + filepath.Join(w.Path(), string(app1), "scratch"),
 		"HEARTH_LOG_URL_STDERR=http://h:1/logs/" + string(app1) + "/3/stderr",
 		"HEARTH_LOG_URL_STDOUT=http://h:1/logs/" + string(app1) + "/3/stdout",
@@ -237,6 +238,7 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
+		"HEARTH_JOB_ID=" + string(id),
 		"HEARTH_DRIVER_ID=" + string(id), "HEARTH_DRIVER_ATTEMPT=2", "HEARTH_MASTERS=m1:1,m2:2,m3:3", "HEARTH_SCHEDULED_TIME=2027-01-01T02:00:00Z",
 	} {
 		if !slices.Contains(req.Env, want) {

@@ -1730,6 +1730,7 @@ type LaunchSpec struct {
 	Spark         *SparkSpec             `protobuf:"bytes,7,opt,name=spark,proto3" json:"spark,omitempty"`
 	PythonLock    string                 `protobuf:"bytes,8,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
 	NeedsEventLog bool                   `protobuf:"varint,17,opt,name=needs_event_log,json=needsEventLog,proto3" json:"needs_event_log,omitempty"`
+	MergedInto    string                 `protobuf:"bytes,18,opt,name=merged_into,json=mergedInto,proto3" json:"merged_into,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1825,6 +1826,13 @@ func (x *LaunchSpec) GetNeedsEventLog() bool {
 		return x.NeedsEventLog
 	}
 	return false
+}
+
+func (x *LaunchSpec) GetMergedInto() string {
+	if x != nil {
+		return x.MergedInto
+	}
+	return ""
 }
 
 type Gang struct {
@@ -2560,7 +2568,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\rfull_heap_mib\x18\x13 \x01(\x03R\vfullHeapMib\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xf1\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\x92\x03\n" +
 	"\n" +
 	"LaunchSpec\x12A\n" +
 	"\fprocess_spec\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ProcessSpecR\vprocessSpec\x12\x12\n" +
@@ -2574,7 +2582,9 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x05spark\x18\a \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x1f\n" +
 	"\vpython_lock\x18\b \x01(\tR\n" +
 	"pythonLock\x12&\n" +
-	"\x0fneeds_event_log\x18\x11 \x01(\bR\rneedsEventLog\"J\n" +
+	"\x0fneeds_event_log\x18\x11 \x01(\bR\rneedsEventLog\x12\x1f\n" +
+	"\vmerged_into\x18\x12 \x01(\tR\n" +
+	"mergedInto\"J\n" +
 	"\x04Gang\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x03R\aattempt\x12\x14\n" +
 	"\x05hosts\x18\x02 \x03(\tR\x05hosts\x12\x12\n" +

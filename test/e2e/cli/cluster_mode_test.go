@@ -29,6 +29,10 @@ func TestClusterMode_ExitCodes(t *testing.T) {
 	t.Run("exit code", func(t *testing.T) {
 		c.Run(t, wait("--", "sh", "-c", "exit 3")...).WantCode(t, 3)
 	})
+	t.Run("tasks have the ID of the job", func(t *testing.T) {
+		script := `test "$("$0" run 'echo {}$HEARTH_JOB_ID' ::: x)" = "x$HEARTH_DRIVER_ID"`
+		c.Run(t, wait("--", "sh", "-c", script, e2e.Binary)...).WantCode(t, 0)
+	})
 	t.Run("signal", func(t *testing.T) {
 		c.Run(t, wait("--", "sh", "-c", "kill -9 $$")...).WantCode(t, 137)
 	})

@@ -152,7 +152,7 @@ func TestSubmit_FilesAndEnvironment(t *testing.T) {
 		"sh", "-c", "./run.sh; env").WantCode(t, 0).App(t)
 	out := c.Run(t, "logs", "--stdout", string(app)+"/0").WantCode(t, 0).Stdout
 	for _, want := range []string{
-		"from the file", "COLOUR=blue", "HEARTH_APP_ID=" + string(app),
+		"from the file", "COLOUR=blue", "HEARTH_APP_ID=" + string(app), "HEARTH_JOB_ID=" + string(app),
 		"HEARTH_EXECUTOR_ID=0", "HEARTH_CORES=2", "HEARTH_WORKER_ID=" + c.Workers[0].ID, "HEARTH_MEMORY_MIB=512",
 	} {
 		if !strings.Contains(out, want) {
