@@ -14,7 +14,7 @@ func DescribeExits(counts map[model.Cause]int) string {
 	words := map[model.Cause]string{
 		model.CauseNone: "unknown", model.CauseClean: "succeeded", model.CauseApp: "failed",
 		model.CauseStart: "failed to start", model.CauseInfra: "lost", model.CauseKill: "killed",
-		model.CausePreempted: "preempted",
+		model.CausePreempted: "preempted", CauseReleased: "released",
 	}
 	var list []string
 	for _, cause := range slices.Sorted(maps.Keys(counts)) {

@@ -190,13 +190,22 @@ type ExecutorView struct {
 // ShownWorker returns the name of the process's worker, or its ID if the worker is no longer known.
 func (e ExecutorView) ShownWorker() string { return cmp.Or(e.WorkerName, string(e.Worker)) }
 
-// StatePreempted is the ExecutorView.ShownState of a process that was preempted.
-const StatePreempted = "PREEMPTED"
+// CauseReleased replaces model.CauseKill in the view of an executor that its driver has given back, or that has ended
+// with its successful job. Once such an executor has stopped, it is EXITED and has no exit code.
+const CauseReleased model.Cause = "released"
+
+// Results of ExecutorView.ShownState that are not states of the record.
+const (
+	StatePreempted = "PREEMPTED"
+	StateReleased  = "RELEASED"
+)
 
 // ShownState returns the word that the CLI's tables and the web UI have for a process's state. A process that Hearth
 // has killed or preempted often exits with an error, and its State is then FAILED, although nothing has gone wrong.
 func (e ExecutorView) ShownState() string {
 	switch {
+	case e.Cause == CauseReleased:
+		return StateReleased
 	case e.Terminal && e.Cause == model.CausePreempted:
 		return StatePreempted
 	case e.Terminal && e.Cause == model.CauseKill:

@@ -34,7 +34,7 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 	case ok && byLeader && state == model.JobFailed:
 		t.failApp(a, int(p.GetExitCode()), p.GetReason())
 	case ok && !t.hasLaterContext(d, a) && state == model.JobFinished:
-		t.stopContext(a, "the SparkContext was stopped")
+		t.stopContext(a, reasonContextStopped)
 	case ok && !t.hasLaterContext(d, a):
 		t.stopContext(a, p.GetReason())
 	default:
@@ -122,7 +122,7 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	}
 	hadPeer := app.Live[model.ProfileDefault] > 0
 	for _, id := range p.GetKill() {
-		t.killProcess(refOf(p.GetApp(), id), "released by the driver")
+		t.killProcess(refOf(p.GetApp(), id), reasonReleased)
 	}
 	if app.Draining > 0 && hadPeer && app.Live[model.ProfileDefault] == 0 {
 		app.PeerReleased = true

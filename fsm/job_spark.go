@@ -12,6 +12,29 @@ import (
 // its SparkContext even if it has failed. The application therefore stays active, without executors,
 // until the driver's exit ends it in endAppsOf.
 
+// Reasons of executors that a driver no longer needs. The worker repeats the reason of a kill in its report.
+const (
+	reasonReleased       = "released by the driver"
+	reasonContextStopped = "the SparkContext was stopped"
+)
+
+// Released reports whether an executor of a is being stopped, or was stopped, only because it is no longer needed:
+// its driver has given it back, or the job has finished. The state records that as a kill. The result depends on the
+// wording of reasons, so use it only for display.
+func Released(a *model.Job, e *model.Executor) bool {
+	stopping := e.State == model.ExecutorKilling && e.Cause == model.CauseNone
+	stopped := e.State.Terminal() && e.Cause == model.CauseKill
+	killed := stopping || stopped
+	if !killed || a.IsDriver() {
+		return false
+	}
+	if e.Reason == reasonReleased || e.Reason == reasonContextStopped {
+		return true
+	}
+	outlastsJob := stopping || e.EndedWall >= a.EndedWall
+	return a.State == model.JobFinished && outlastsJob
+}
+
 // sparkDriverOf returns the cluster-mode Spark driver of a Spark application, if it has one.
 func (t *tx) sparkDriverOf(spec *model.JobSpec) (*model.Job, bool) {
 	if spec.Spark == nil || spec.Driver == "" {

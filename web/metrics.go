@@ -46,6 +46,7 @@ var (
 	}
 	causes = []model.Cause{
 		model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill, model.CausePreempted,
+		api.CauseReleased,
 	}
 )
 

@@ -12,7 +12,9 @@ import (
 )
 
 // shownStates lists the results of api.ExecutorView.ShownState.
-func shownStates() []string { return append(texts(model.ExecutorStates()), api.StatePreempted) }
+func shownStates() []string {
+	return append(texts(model.ExecutorStates()), api.StatePreempted, api.StateReleased)
+}
 
 // exitStatus formats an executor's exit code or signal, unless Hearth caused it.
 func exitStatus(e api.ExecutorView) string {
@@ -29,7 +31,7 @@ func exitStatus(e api.ExecutorView) string {
 
 // exitNote returns the part of an executor's reason that its state and exit status do not say.
 func exitNote(e api.ExecutorView) string {
-	if e.Cause == model.CauseClean {
+	if e.Cause == model.CauseClean || e.Cause == api.CauseReleased {
 		return ""
 	}
 	return e.Reason

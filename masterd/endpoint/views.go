@@ -441,7 +441,7 @@ func (vs *Views) appDetail(v *fsm.View, a *model.Job, who api.Reader) api.JobVie
 func (vs *Views) processViews(v *fsm.View, j *model.Job) []api.ExecutorView {
 	views := []api.ExecutorView{}
 	add := func(e *model.Executor) bool {
-		view := vs.executorView(e)
+		view := vs.executorView(j, e)
 		view.WorkerName = workerName(v, e.Worker)
 		views = append(views, view)
 		return true
@@ -462,14 +462,17 @@ func workerName(v *fsm.View, id model.WorkerID) string {
 	return ""
 }
 
-func (vs *Views) executorView(e *model.Executor) api.ExecutorView {
+func (vs *Views) executorView(j *model.Job, e *model.Executor) api.ExecutorView {
 	view := api.ExecutorView{
 		Job: e.Job, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
 		Active: !e.State.Terminal(), Terminal: e.State.Terminal(),
-		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
+		Cause: causeOf(j, e), Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: emptyIfNil(e.Resources),
 		PlacedAt: model.RFC3339(e.PlacedWall), EndedAt: model.RFC3339(e.EndedWall),
 		CPUMs: e.CPUMs, MaxRSSMiB: e.MaxRSSMiB, Used: vs.Stats.Sums().Executor(e),
+	}
+	if view.Cause == api.CauseReleased && view.Terminal { // the signal was Hearth's, so its effect says nothing
+		view.State, view.ExitCode, view.Signal = model.ExecutorExited, model.ExitUnknown, 0
 	}
 	if e.Batch != nil {
 		view.JobIndex = e.Batch.Index
@@ -480,6 +483,14 @@ func (vs *Views) executorView(e *model.Executor) api.ExecutorView {
 		view.StderrPath = web.LogPath(e.Job, e.ID, "stderr")
 	}
 	return view
+}
+
+// causeOf returns the cause that views show for a process of j.
+func causeOf(j *model.Job, e *model.Executor) model.Cause {
+	if fsm.Released(j, e) {
+		return api.CauseReleased
+	}
+	return e.Cause
 }
 
 // drainView describes the worker's drain, or returns nil if it is in service.

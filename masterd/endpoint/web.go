@@ -61,7 +61,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	snap.NamedJobs, snap.DroppedEvents = slices.Collect(v.NamedJobs), v.DroppedEvents()
 	add := func(a *model.Job) bool {
 		for _, e := range a.Finished {
-			snap.Causes[e.Cause]++
+			snap.Causes[causeOf(a, e)]++
 		}
 		if r := a.Spec.Profile.Resources; len(r) > 0 {
 			snap.ExecutorResources[a.ID] = r
@@ -254,7 +254,8 @@ func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorVi
 	v := s.View()
 	out := []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		out = append(out, who.Executor(ownershipOf(v, e.Job), s.Views.executorView(e)))
+		j, _ := v.Job(e.Job) // a job outlives its processes
+		out = append(out, who.Executor(api.OwnershipOf(j), s.Views.executorView(j, e)))
 		return true
 	})
 	slices.Reverse(out)

@@ -437,3 +437,19 @@ func TestSimJob_HasOneKindEverywhere(t *testing.T) {
 		want("spark/cluster", "schedule show nightly", "why nightly", "schedule show --submission nightly")
 	})
 }
+
+func TestSimJob_ReleasedExecutorIsNotKilled(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		driver := s.startDriver("etl", 0, "sleep", "30")
+		app := s.registerFor(driver, 1, "etl", 1)
+		s.c.Running(app, 1, 10*time.Second)
+		s.want("kill "+string(app)+"/0", 0)
+		s.want("wait etl", 0)
+		time.Sleep(30 * time.Second)
+		s.want("job show -o wide etl", 0, "/0  KILLED", "/1  RELEASED", "1 killed, 1 released")
+		e := runJSON[api.JobView](s, "job", "show", "etl").Executors[1]
+		if e.State != model.ExecutorExited || e.ExitCode != -1 || e.Signal != 0 {
+			t.Errorf("got %+v, want it EXITED without an exit code or a signal", e)
+		}
+	})
+}

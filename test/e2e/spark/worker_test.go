@@ -218,7 +218,7 @@ func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
 			e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
 				v := c.Describe(t, d.App)
 				e := v.Executors[slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.ID == old.ID })]
-				if e.Terminal && e.State != model.ExecutorExited {
+				if e.Terminal && e.Cause != model.CauseClean {
 					t.Fatalf("it is %s (%s), want EXITED", e.State, e.Reason)
 				}
 				if !e.Terminal {
