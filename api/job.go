@@ -57,6 +57,9 @@ type JobView struct {
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`
+	// PeakUsedMiB is the most memory that all processes of a terminal job have used together, or 0 if that is not
+	// known. It is not in a list.
+	PeakUsedMiB int64 `json:"peak_used_memory_mib,omitempty"`
 	// HistoryURL is the page on Spark's History Server. It is set once the application is terminal, if it
 	// wrote an event log and the cluster has the setting history_server_url.
 	HistoryURL string `json:"history_url"`

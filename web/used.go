@@ -56,7 +56,7 @@ func usedDisk(u api.UsedView) usedFigure {
 	return figureOf(floatOf(u.DiskMiB), 0, 0, u.Note, memoryText)
 }
 
-// peakMemory shows the most memory that one process has used. In a record, zero means that nothing was measured.
+// peakMemory shows the most memory that a job or a process has used. Zero means that nothing was measured.
 func peakMemory(peakMiB, allocatedMiB int64) usedFigure {
 	return figureOf(nonZero(peakMiB), float64(allocatedMiB), 0, "", memoryText)
 }

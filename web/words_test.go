@@ -54,7 +54,9 @@ func TestPages_Footprint(t *testing.T) {
 	wants(t, get(t, h, endedApp), "6 cores<small> 18 GiB, 3 executors", ">30 min 0 s<", "1.5 min of CPU time",
 		"0.05<small> used on average", `>4 <span class="dim">allocated`, "leaves out 33% of the allocation",
 		"3 GiB<small> used on average", `>16 GiB <span class="dim">allocated`,
-		"700 MiB<small> used by one process", `>2 GiB <span class="dim">allocated`)
+		"700 MiB<small> used at peak", `>2 GiB <span class="dim">allocated`)
+	a.PeakUsedMiB = 4096
+	wants(t, get(t, h, endedApp), "4 GiB<small> used by the whole job", `>18 GiB <span class="dim">allocated`)
 	lacks(t, get(t, h, endedApp), "GiB·", "MiB·")
 	// The column has cores, like the rows of active jobs, and not CPU time.
 	list := get(t, h, "/jobs?state=all")

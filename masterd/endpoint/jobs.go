@@ -3,6 +3,7 @@ package endpoint
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/hearthd/hearth/api"
@@ -163,7 +164,23 @@ func (vs *Views) jobDetail(v *fsm.View, j *model.Job, who api.Reader) (view api.
 		view = vs.appDetail(v, j, who)
 	}
 	view.Wait = vs.waits(v, who)(j)
+	if view.Terminal {
+		view.PeakUsedMiB = peakUsedMiB(&view, vs.Stats.JobSeries(j.ID))
+	}
 	return view
+}
+
+// peakUsedMiB returns the highest point of a job's memory chart, or 0 if it has none. Samples can miss a spike, so the
+// result is at least the peak of the largest process and the job's mean, which workers measure more closely.
+func peakUsedMiB(job *api.JobView, series []api.Point) (peak int64) {
+	for _, p := range series {
+		peak = max(peak, int64(math.Round(p.MemoryMiB.Peak)))
+	}
+	if peak == 0 {
+		return 0
+	}
+	mean := math.Ceil(float64(job.Footprint.UsedMemoryMiBMs) / float64(max(1, job.ElapsedMs)))
+	return max(peak, job.Footprint.MaxRSSMiB, int64(mean))
 }
 
 // mergedDetail is mergedView with the attempts and executors. The executors are sorted by application and ID.

@@ -129,3 +129,12 @@ func TestExecutorView_LinksLogsIfExitIsFirstReport(t *testing.T) {
 		}
 	}
 }
+
+func TestPeakUsedMiB_IsAtLeastTheMeanAndTheLargestProcess(t *testing.T) {
+	for _, tc := range []struct{ sample, mean, want int64 }{{850, 486, 850}, {300, 486, 486}, {300, 200, 444}, {model.Unmeasured, 486, 0}} {
+		job := api.JobView{ElapsedMs: 1000, Footprint: api.FootprintView{MaxRSSMiB: 444, UsedMemoryMiBMs: 1000 * tc.mean}}
+		if got := peakUsedMiB(&job, []api.Point{{MemoryMiB: api.Gauge{Peak: float64(tc.sample)}}}); got != tc.want {
+			t.Errorf("%+v: got %d", tc, got)
+		}
+	}
+}

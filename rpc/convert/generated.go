@@ -1078,6 +1078,7 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 		apiJobView.CoreMs = (*source).CoreMs
 		apiJobView.MemoryMiBMs = (*source).MemoryMibMs
 		apiJobView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
+		apiJobView.PeakUsedMiB = (*source).PeakUsedMib
 		apiJobView.HistoryURL = (*source).HistoryUrl
 		apiJobView.Allocated = pClusterv1AmountViewToApiAmountView((*source).Allocated)
 		apiJobView.Used = pClusterv1UsedViewToApiUsedView((*source).Used)
@@ -1180,6 +1181,7 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
 	clusterv1JobView.ElasticExecutors = source.ElasticExecutors
 	clusterv1JobView.DeployMode = string(source.DeployMode)
+	clusterv1JobView.PeakUsedMib = source.PeakUsedMiB
 	clusterv1JobView.Driver = pApiDriverProcessToPClusterv1DriverProcess(source.Driver)
 	clusterv1JobView.Supervise = source.Supervise
 	clusterv1JobView.Attempt = encodeInt(source.Attempt)

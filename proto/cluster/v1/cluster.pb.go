@@ -2923,6 +2923,7 @@ type JobView struct {
 	Wait             *WaitView `protobuf:"bytes,86,opt,name=wait,proto3" json:"wait,omitempty"`
 	ElasticExecutors bool      `protobuf:"varint,87,opt,name=elastic_executors,json=elasticExecutors,proto3" json:"elastic_executors,omitempty"`
 	DeployMode       string    `protobuf:"bytes,100,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	PeakUsedMib      int64     `protobuf:"varint,110,opt,name=peak_used_mib,json=peakUsedMib,proto3" json:"peak_used_mib,omitempty"`
 	// This field and the following ones are for jobs in cluster mode.
 	Driver    *DriverProcess  `protobuf:"bytes,101,opt,name=driver,proto3" json:"driver,omitempty"`
 	Supervise bool            `protobuf:"varint,102,opt,name=supervise,proto3" json:"supervise,omitempty"`
@@ -3295,6 +3296,13 @@ func (x *JobView) GetDeployMode() string {
 		return x.DeployMode
 	}
 	return ""
+}
+
+func (x *JobView) GetPeakUsedMib() int64 {
+	if x != nil {
+		return x.PeakUsedMib
+	}
+	return 0
 }
 
 func (x *JobView) GetDriver() *DriverProcess {
@@ -4499,7 +4507,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x10\n" +
 	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4554,7 +4562,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04wait\x18V \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x12+\n" +
 	"\x11elastic_executors\x18W \x01(\bR\x10elasticExecutors\x12\x1f\n" +
 	"\vdeploy_mode\x18d \x01(\tR\n" +
-	"deployMode\x128\n" +
+	"deployMode\x12\"\n" +
+	"\rpeak_used_mib\x18n \x01(\x03R\vpeakUsedMib\x128\n" +
 	"\x06driver\x18e \x01(\v2 .hearth.cluster.v1.DriverProcessR\x06driver\x12\x1c\n" +
 	"\tsupervise\x18f \x01(\bR\tsupervise\x12\x18\n" +
 	"\aattempt\x18g \x01(\x03R\aattempt\x12;\n" +

@@ -188,7 +188,7 @@ func newMask(t *testing.T) []masking {
 		{`[\d.]+ (core|GiB)-seconds`, "N $1-seconds"},
 		{`[\d.]+ seconds, \d+%`, "N seconds, N%"},
 		{`mean memory \d\S* (.*) allocated \d\S*`, "mean memory N $1 allocated N"},
-		{`peak memory \d\S*`, "peak memory N"},
+		{`peak memory \d.* in the largest process.*`, "peak memory N"}, // only a job with a sample has a peak of its own
 		{`\b\d+(\.\d+)?(µs|ms|s)\b`, "DURATION"},
 		{`(?m)\b` + regexp.QuoteMeta(host) + `\b`, "HOST"},
 		{`\b` + regexp.QuoteMeta(who.Username) + `\b`, "USER"},

@@ -56,16 +56,22 @@ func printMeasured(w io.Writer, v api.JobView) {
 	if slices.ContainsFunc(v.Processes(), func(e api.ExecutorView) bool { return !e.Terminal }) {
 		cpu = fmt.Sprintf("at least %s seconds; processes that still run are missing", cmdutil.Seconds(f.CPUMs))
 	}
+	var usedMiB int64
 	if gib.UsedPercent != nil {
 		allocatedMiB := meanAllocatedMiB(v)
-		usedMiB := int64(math.Round(*gib.UsedPercent / 100 * float64(allocatedMiB)))
+		usedMiB = int64(math.Round(*gib.UsedPercent / 100 * float64(allocatedMiB)))
 		memory = fmt.Sprintf("%s in all processes, which were allocated %s%s",
 			cmdutil.Size(usedMiB), cmdutil.Size(allocatedMiB), unmeasuredNote(gib))
 	}
 	field(w, "CPU time", cpu)
 	field(w, "mean memory", memory)
-	fieldf(w, "peak memory", "%s in the largest process, which was allocated %s",
-		cmdutil.Size(f.MaxRSSMiB), cmdutil.Size(f.MaxRSSAllocatedMiB))
+	largest := cmdutil.Size(f.MaxRSSMiB) + " in the largest process"
+	if v.PeakUsedMiB == 0 {
+		fieldf(w, "peak memory", "%s, which was allocated %s", largest, cmdutil.Size(f.MaxRSSAllocatedMiB))
+		return
+	}
+	// usedMiB extrapolates to the processes that were not measured.
+	fieldf(w, "peak memory", "%s in all processes, and %s", cmdutil.Size(max(v.PeakUsedMiB, usedMiB)), largest)
 }
 
 // meanAllocatedMiB averages the allocation from the first placement to the termination.

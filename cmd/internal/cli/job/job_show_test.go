@@ -24,8 +24,9 @@ CPU time    2.5 seconds, 25% of the allocated core-seconds
 mean memory 128m in all processes, which were allocated 512m
 peak memory 300m in the largest process, which was allocated 1g
 `, "at least"},
-		"constant": {func(v *api.JobView) { v.MemoryMiBMs = 9999 * 1024 }, "which were allocated 1g", "1023"},
-		"unknown":  {func(v *api.JobView) { v.Footprint.CPUMs, v.Footprint.MaxRSSMiB = 0, 0 }, "peak size", "CPU time"},
+		"job's peak": {func(v *api.JobView) { v.PeakUsedMiB = 500 }, "peak memory 500m in all processes, and 300m in the largest", "at least"},
+		"constant":   {func(v *api.JobView) { v.MemoryMiBMs = 9999 * 1024 }, "which were allocated 1g", "1023"},
+		"unknown":    {func(v *api.JobView) { v.Footprint.CPUMs, v.Footprint.MaxRSSMiB = 0, 0 }, "peak size", "CPU time"},
 		"lost": {
 			func(v *api.JobView) { v.Footprint.MeasuredCoreMs = 5000 },
 			"50% of the allocated core-seconds (50% of the allocation was not", "25%",
