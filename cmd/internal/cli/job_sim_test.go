@@ -77,7 +77,7 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		id, ways := string(driver), waysToName(driver, first, "etl")
 
 		for n, job := range ways {
-			s.want("job show "+job, 0, id+"  etl.py (etl)  RUNNING", "of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
+			s.want("job show -o wide "+job, 0, id+"  etl.py (etl)  RUNNING", "of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
 			s.want("why "+job, 0, "Job "+id+" (etl.py) is RUNNING")
 			s.want("wait --timeout 1s "+job, cmdutil.ExitTimeout)
 			executor, target := fmt.Sprintf("%s/%d", first, n), fmt.Sprintf("%s/%d", job, n)
@@ -98,9 +98,9 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		var totals []int64
 		for _, phase := range []string{"ended", "evicted"} {
 			for _, job := range ways {
-				s.want("job show "+job, 0, id+"  etl.py (etl)  KILLED", "attempts    1\n", "peak size   2 executors, 3 cores, 256m")
+				s.want("job show -o wide "+job, 0, id+"  etl.py (etl)  KILLED", "attempts    1\n", "peak size   2 executors, 3 cores, 256m")
 				s.want("why "+job, 0, "Job "+id+" (etl.py) was KILLED")
-				s.want("job show "+job, 0, id, "application "+string(first))
+				s.want("job show -o wide "+job, 0, id, "application "+string(first))
 				s.want("wait "+job, cmdutil.ExitKilled, id)
 				s.want("kill "+job, 0, id+" (already KILLED)")
 			}

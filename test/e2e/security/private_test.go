@@ -69,7 +69,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		for _, id := range []string{failedApp, failedDriver} {
 			c.As(t, token, "logs", id).WantCode(t, e2e.RefusedCode).WantStderr(t, `only the owner ("ann"), operators and groups with a grant`)
 		}
-		if out := c.As(t, token, "job", "show", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, "command     "+api.Hidden) {
+		if out := c.As(t, token, "job", "show", failedDriver, "-o", "wide").WantCode(t, 0).Stdout; !strings.Contains(out, "command     "+api.Hidden) {
 			t.Errorf("job show does not tell %s that the command is hidden:\n%s", name, out)
 		}
 	}
@@ -83,7 +83,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 	}
 	for _, token := range []string{ann, olga} {
 		c.As(t, token, "logs", failedApp).WantCode(t, 0).WantStderr(t, canary+"-argv", canary+"-env")
-		if out := c.As(t, token, "job", "show", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, canary+"-argv") {
+		if out := c.As(t, token, "job", "show", failedDriver, "-o", "wide").WantCode(t, 0).Stdout; !strings.Contains(out, canary+"-argv") {
 			t.Errorf("job show lacks the command:\n%s", out)
 		}
 	}

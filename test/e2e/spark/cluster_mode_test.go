@@ -335,7 +335,7 @@ print(sc.applicationId, sc._jvm.java.lang.Runtime.getRuntime().maxMemory() <= 51
 			t.Errorf("the driver reserves %q, want 512m and 1g", got)
 		}
 		app := strings.Fields(c.Run(t, "logs", id).Stdout)[0]
-		if got := c.Run(t, "job", "show", app).Stdout; !strings.Contains(got, "12g heap + 6g memoryOverhead") {
+		if got := c.Run(t, "job", "show", app, "-o", "wide").Stdout; !strings.Contains(got, "12g heap + 6g memoryOverhead") {
 			t.Errorf("got %s, want executors with 12g and 6g", got)
 		}
 	})

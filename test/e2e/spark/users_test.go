@@ -49,7 +49,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 			echo 'import pyspark; pyspark.SparkContext().stop()' >job.py
 			hearth spark submit --wait -c spark.ui.enabled=false -c spark.dynamicAllocation.enabled=true \
 				-c spark.driver.defaultJavaOptions="$JAVA_TOOL_OPTIONS" job.py`)
-		app := regexp.MustCompile(`application (app-\S+)`).FindStringSubmatch(asAnn("hearth", "job", "show", "job.py"))[1]
+		app := regexp.MustCompile(`application (app-\S+)`).FindStringSubmatch(asAnn("hearth", "job", "show", "job.py", "-o", "wide"))[1]
 		page := `cd .config/hearth/login; curl -s --location-trusted -o /dev/null -w '%{http_code}' --cacert ca.pem -H "Authorization: Bearer $(cat token)" ` +
 			"https://" + r.hosts[0].Addr + ":8080/proxy/" + app + "/history/" + app + "/jobs/"
 		r.await(t, "Ann has a Connect server and a History Server", func() string {

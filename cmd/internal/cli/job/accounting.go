@@ -31,18 +31,17 @@ func printAccounting(w io.Writer, v api.JobView) {
 	if v.CoreMs == 0 {
 		return
 	}
-	if f := v.Footprint; f.PeakExecutors > 0 {
+	if f := v.Footprint; f.PeakExecutors > 0 && cmdutil.IsWide(w) {
 		fieldf(w, "peak size", "%s, %s, %s",
 			model.Plural(f.PeakExecutors, "executor"), model.Plural(f.PeakCores, "core"), cmdutil.Size(f.PeakMemoryMiB))
 	}
-	field(w, "allocated", formatAllocated(v.CoreMs, v.MemoryMiBMs))
+	if cmdutil.IsWide(w) {
+		fieldf(w, "allocated", "%s core-seconds, %s GiB-seconds",
+			cmdutil.Seconds(v.CoreMs), cmdutil.Seconds(v.MemoryMiBMs/1024))
+	}
 	if v.Footprint.MaxRSSMiB > 0 { // otherwise no process was measured
 		printMeasured(w, v)
 	}
-}
-
-func formatAllocated(coreMs, memoryMiBMs int64) string {
-	return fmt.Sprintf("%s core-seconds, %s GiB-seconds", cmdutil.Seconds(coreMs), cmdutil.Seconds(memoryMiBMs/1024))
 }
 
 func printMeasured(w io.Writer, v api.JobView) {

@@ -21,6 +21,8 @@ func newJobShow(s cmdutil.Streams) *cobra.Command {
 		Long: `Show a job's state, its executors and, in cluster mode, the attempts of its driver.
 CORES and MEMORY are "used/allocated", or only the allocation if the use was not
 measured. After a process has exited, they have its mean cores and its peak memory.
+An executor that its job no longer needed is RELEASED. -o wide adds the command, the
+requested sizes and labels, the allocation and the Spark applications.
 
 With --submission, the owner or an operator sees what was submitted instead: the
 command, environment, files, names of secrets, Spark properties and locked libraries.
@@ -120,13 +122,11 @@ func printJob(w io.Writer, v api.JobView) error {
 	_, _ = fmt.Fprintln(w)
 	printUsed(w, v.Used, v.Allocated)
 	printAccounting(w, v)
-	if v.Driver != nil {
-		printDriver(w, v)
-	} else if hasSubmittedCommand(v) {
-		fieldf(w, "command", "see hearth job show %s --submission", v.ID)
-	}
-	printExecutors(w, v)
+	printCounts(w, v)
 	printOptions(w, v)
+	if cmdutil.IsWide(w) {
+		printDetails(w, v)
+	}
 	return nil
 }
 
@@ -196,21 +196,26 @@ func printOrigin(w io.Writer, v api.JobView) {
 		field(w, "replaces", joinIDs(v.Replaces))
 	}
 	field(w, "submitted", formatTime(v.SubmittedAt))
-	field(w, "started", formatTime(v.StartedAt))
-	field(w, "ended", formatTime(v.EndedAt))
+	if !v.Terminal || cmdutil.IsWide(w) {
+		field(w, "started", formatTime(v.StartedAt))
+		field(w, "ended", formatTime(v.EndedAt))
+	}
 	if v.ElapsedMs > 0 {
 		field(w, "elapsed", cmdutil.SpanMs(v.ElapsedMs))
 	}
 }
 
-// printDriver describes the process of a cluster-mode driver, and lists its applications.
-func printDriver(w io.Writer, v api.JobView) {
-	fieldf(w, "attempts", "%d", len(v.Attempts)+v.EvictedAttempts)
-	if !v.Evicted {
-		d := v.Driver
-		field(w, "command", strings.Join(d.Command, " "))
-		fieldf(w, "driver size", "%s, %s", model.Plural(d.Cores, "core"), cmdutil.Size(d.MemoryMiB))
-		field(w, "", d.Overhead.Explain(d.MemoryMiB))
+// printCounts prints the counts of executors and failures that the tables do not show.
+func printCounts(w io.Writer, v api.JobView) {
+	switch {
+	case v.Terminal || !hasExecutors(v):
+	case v.Target == model.TargetUnlimited:
+		fieldf(w, "executors", "%d running, as many wanted as fit; %s", v.Running, executorSize(v))
+	default:
+		fieldf(w, "executors", "%d running, %d wanted; %s", v.Running, v.Target, executorSize(v))
+	}
+	if evicted(v) > 0 || cmdutil.IsWide(w) {
+		field(w, "exits", api.DescribeExits(v.EndedExecutors))
 	}
 	if v.Supervise {
 		failures := model.Plural(v.Failures, "failure")
@@ -218,9 +223,38 @@ func printDriver(w io.Writer, v api.JobView) {
 			failures = "at least " + failures
 		}
 		field(w, "supervised", "yes, with "+failures)
-	} else if v.Retries != nil {
+	} else if v.Driver != nil && v.Retries != nil {
 		fieldf(w, "failures", "%d", v.Failures)
 	}
+}
+
+// hasExecutors is false for a cluster-mode driver that has registered no application.
+func hasExecutors(v api.JobView) bool { return v.Driver == nil || len(v.Apps) > 0 }
+
+func executorSize(v api.JobView) string {
+	size := cmdutil.Size(v.MemoryMiB) + " each"
+	if v.ExecutorCores > 0 {
+		size = model.Plural(v.ExecutorCores, "core") + " and " + size
+	}
+	if v.ElasticExecutors {
+		return "up to " + size
+	}
+	return size
+}
+
+// printDetails prints what -o wide adds: the command, the sizes that the job has asked for, and its applications.
+func printDetails(w io.Writer, v api.JobView) {
+	field(w, "kind", string(v.Kind))
+	field(w, "deploy mode", string(v.DeployMode))
+	if d := v.Driver; d != nil && !v.Evicted {
+		field(w, "command", strings.Join(d.Command, " "))
+		fieldf(w, "driver size", "%s, %s", model.Plural(d.Cores, "core"), cmdutil.Size(d.MemoryMiB))
+		field(w, "", d.Overhead.Explain(d.MemoryMiB))
+	} else if hasSubmittedCommand(v) {
+		fieldf(w, "command", "see hearth job show %s --submission", v.ID)
+	}
+	field(w, "driver addr", v.DriverAddr)
+	field(w, "attempts", unlessZero(len(v.Attempts)+v.EvictedAttempts))
 	older := max(0, len(v.Apps)-model.MaxDriverAttempts)
 	if older > 0 {
 		fieldf(w, "application", "(%d older ones are listed by -o json)", older)
@@ -228,33 +262,16 @@ func printDriver(w io.Writer, v api.JobView) {
 	for _, id := range v.Apps[older:] {
 		field(w, "application", string(id))
 	}
-}
-
-// printExecutors prints the number and the size of a job's executors.
-func printExecutors(w io.Writer, v api.JobView) {
-	hasExecutors := v.Driver == nil || len(v.Apps) > 0
-	if hasExecutors && !v.Evicted {
-		size := cmdutil.Size(v.MemoryMiB) + " each"
-		if v.ExecutorCores > 0 {
-			size = model.Plural(v.ExecutorCores, "core") + " and " + size
-		}
-		if v.ElasticExecutors {
-			size = "up to " + size
-		}
-		switch {
-		case v.Terminal:
-			field(w, "executors", size)
-		case v.Target == model.TargetUnlimited:
-			fieldf(w, "executors", "%d running, as many wanted as fit; %s", v.Running, size)
-		default:
-			fieldf(w, "executors", "%d running, %d wanted; %s", v.Running, v.Target, size)
+	if hasExecutors(v) && !v.Evicted {
+		if v.Terminal {
+			field(w, "executors", executorSize(v))
 		}
 		field(w, "memory", v.Overhead.Explain(v.MemoryMiB))
 		field(w, "max cores", unlessZero(v.CoresMax))
 	}
 	field(w, "size", v.Sizing)
-	field(w, "exits", api.DescribeExits(v.EndedExecutors))
-	field(w, "driver addr", v.DriverAddr)
+	field(w, "requires", strings.Join(assignments(v.Require), ", "))
+	field(w, "prefers", strings.Join(assignments(v.Prefer), ", "))
 }
 
 // printOptions prints the options of a job that are set.
@@ -266,8 +283,6 @@ func printOptions(w io.Writer, v api.JobView) {
 	if v.MinExecutors > 1 {
 		fieldf(w, "gang", "minimum %d executors", v.MinExecutors)
 	}
-	field(w, "requires", strings.Join(assignments(v.Require), ", "))
-	field(w, "prefers", strings.Join(assignments(v.Prefer), ", "))
 	for _, o := range processOptions(v.ProcessView) {
 		field(w, strings.ReplaceAll(o.flag, "-", " "), o.value)
 	}

@@ -44,7 +44,8 @@ peak memory 300m in the largest process, which was allocated 1g
 		}
 		tc.edit(&v)
 		var out strings.Builder
-		if err := printJob(&out, v); err != nil || !strings.Contains(out.String(), tc.want) || strings.Contains(out.String(), tc.omit) {
+		err := (&cmdutil.Output{Format: cmdutil.FormatWide}).Print(&out, v, func(w io.Writer) error { return printJob(w, v) })
+		if err != nil || !strings.Contains(out.String(), tc.want) || strings.Contains(out.String(), tc.omit) {
 			t.Errorf("%s: got error %v and\n%s\nwant %q without %q", name, err, &out, tc.want, tc.omit)
 		}
 	}
@@ -109,7 +110,7 @@ func TestJobShow_BeginsWithTheStateAndFitsTheWidth(t *testing.T) {
 	rest := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v) })
 	for _, want := range []string{
 		longDriverID + "  etl.py  CRASHING\nwaiting     for 3m20s: a rather", "waiting will not help", `spark ui    http://d1:4040\x1b[2J`, "(3h ago)",
-		"ATTEMPT", longAppID + "/100", "15.9/16", "12.5g/17.6g", "driver addr d1:4000", "retries     2\n",
+		"ATTEMPT", longAppID + "/100", "15.9/16", "12.5g/17.6g", "retries     2\n",
 	} {
 		_, after, found := strings.Cut(rest, want)
 		if !found {
@@ -159,8 +160,6 @@ func TestJobShow_SingleCommandHasNoCounts(t *testing.T) {
 exit code   7
 run again   hearth rerun app-1
 
-command     see hearth job show app-1 --submission
-executors   1 core and 512m each
 `
 	if got := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v) }); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
