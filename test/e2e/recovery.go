@@ -52,6 +52,7 @@ func KillMasters(t *testing.T, masters []*Node) {
 	t.Helper()
 	ports := NewReservation(t)
 	for _, m := range masters {
+		m.reservePorts(t)
 		m.Stop(t)
 	}
 	for _, m := range masters {
