@@ -66,6 +66,7 @@ func (c *Client) try(ctx context.Context, addr string, timeout time.Duration, fn
 	return fn(ctx, rpc.NewMasterClient(conn))
 }
 
+// call is one request, with the rules for repeating it.
 type call struct {
 	what    string
 	timeout time.Duration // per attempt
@@ -77,132 +78,171 @@ type call struct {
 	failFast bool
 }
 
-// loop tries the masters that f selects until the call succeeds, fails permanently or ctx is done.
-func (c *Client) loop(ctx context.Context, f *LeaderFinder, k call) error {
-	t := attemptHistory{what: k.what, readOnly: k.readOnly}
-	addr, start := f.Next(), time.Now()
+// loop tries the masters that finder selects until the request succeeds, fails permanently or ctx is done.
+func (c *Client) loop(ctx context.Context, finder *LeaderFinder, request call) error {
+	history := attemptHistory{what: request.what, readOnly: request.readOnly}
+	timeouts := attemptTimeouts{normal: request.timeout, start: time.Now()}
+	if request.failFast {
+		timeouts.shortLeft = len(finder.Seeds())
+	}
 	var down outage
-	for attempt := 0; ; attempt++ {
-		timeout := k.timeout
-		if k.failFast && attempt < len(f.Seeds()) {
-			timeout = FirstReadTimeout
-		}
-		actx, giveUp := context.WithCancel(ctx)
-		stop := func() {}
-		if f == c.leader {
-			stop = c.watchAttempt(ctx, f, addr, giveUp)
-		}
-		began := time.Now()
-		err := c.try(actx, addr, timeout, k.fn)
-		took := time.Since(began)
-		stop()
-		giveUp()
+	for addr := finder.Next(); ; {
+		timeout := timeouts.next()
+		took, err := c.attempt(ctx, finder, addr, timeout, request.fn)
 		if err == nil {
-			f.Reached(addr)
+			finder.Reached(addr)
 			return nil
 		}
-		v := classify(err)
-		t.record(err, v)
+
+		class := classify(err)
+		history.record(err, class)
+		safeToRepeat := request.readOnly || request.idempotent
 		switch {
-		case v == permanent:
-			f.Reached(addr)
-			return t.finalError(err)
-		case v == ambiguous && !k.readOnly && !k.idempotent:
-			return t.unknownError(err)
+		case class == permanent:
+			finder.Reached(addr)
+			return history.finalError(err)
+		case class == ambiguous && !safeToRepeat:
+			return history.unknownError(err)
 		}
-		if fix := t.misconfigured(f, addr, err); fix != nil {
-			return fmt.Errorf("%s: %w: %s: %w", k.what, model.ErrUnauthenticated, addr, fix)
+		if fix := history.misconfigured(finder, addr, err); fix != nil {
+			return fmt.Errorf("%s: %w: %s: %w", request.what, model.ErrUnauthenticated, addr, fix)
 		}
-		c.log.Debug("retrying request", "call", k.what, "master", addr, "err", err)
-		unreachable := down.record(addr, err, took, len(f.Seeds()))
+
+		c.log.Debug("retrying request", "call", request.what, "master", addr, "err", err)
+		unreachable := down.record(addr, err, took, len(finder.Seeds()))
 		if unreachable && c.onUnreachable != nil && ctx.Err() == nil {
 			c.onUnreachable()
 		}
-		if took >= k.timeout {
-			k.timeout = max(k.timeout, min(2*k.timeout, maxAttemptTimeout))
-		}
+		timeouts.growAfter(took)
 		timedOut := took >= min(timeout, rpc.DialTimeout) && !rpc.FromService(err)
-		if timedOut && time.Since(start) < starvedGrace && starved(ctx) {
-			k.failFast = false
-			continue
+		if timedOut && timeouts.excuseMaster(ctx) {
+			continue // with the same master
 		}
-		f.Failed(addr, err)
-		if werr := f.Wait(ctx); werr != nil {
-			return t.contextError(werr)
+		finder.Failed(addr, err)
+		if err := finder.Wait(ctx); err != nil {
+			return history.contextError(err)
 		}
-		addr = f.Next()
+		addr = finder.Next()
 	}
+}
+
+// attempt calls fn once. An attempt at the leader ends early if another master reports a new leader.
+func (c *Client) attempt(
+	ctx context.Context, finder *LeaderFinder, addr string, timeout time.Duration, fn attemptFunc,
+) (took time.Duration, err error) {
+	attemptCtx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	if finder == c.leader {
+		stop := c.watchAttempt(ctx, finder, addr, giveUp)
+		defer stop()
+	}
+	start := time.Now()
+	err = c.try(attemptCtx, addr, timeout, fn)
+	return time.Since(start), err
+}
+
+// attemptTimeouts chooses the timeout of each attempt of one call. For example, a read that none of three masters
+// responds to gets 1, 1 and 1 s, then 5 and 10 s, and from then on 20 s.
+type attemptTimeouts struct {
+	shortLeft int           // the number of attempts that still get FirstReadTimeout
+	normal    time.Duration // for the attempts after those
+	start     time.Time     // of the call
+}
+
+func (t *attemptTimeouts) next() time.Duration {
+	if t.shortLeft == 0 {
+		return t.normal
+	}
+	t.shortLeft--
+	return FirstReadTimeout
+}
+
+// growAfter doubles the normal timeout if a failed attempt has used it up.
+func (t *attemptTimeouts) growAfter(took time.Duration) {
+	if took >= t.normal && t.normal < maxAttemptTimeout {
+		t.normal = min(2*t.normal, maxAttemptTimeout)
+	}
+}
+
+// excuseMaster reports whether a timeout was probably this process's fault, because it is short of CPU time. If so,
+// it skips the remaining short attempts, which would time out too.
+func (t *attemptTimeouts) excuseMaster(ctx context.Context) bool {
+	if time.Since(t.start) >= starvedGrace || !starved(ctx) {
+		return false
+	}
+	t.shortLeft = 0
+	return true
 }
 
 // attemptHistory summarizes the failed attempts of one call.
 type attemptHistory struct {
-	what     string
-	unknown  bool // an attempt may have taken effect
-	leader   bool // a master responded but was not the leader
-	last     error
-	readOnly bool
-	refusing []string // masters that need TLS or a certificate, which the client lacks
+	what           string
+	mayHaveApplied bool  // an attempt was ambiguous
+	reachedStandby bool  // a master responded but was not the leader
+	last           error // the latest error that explains the failure
+	readOnly       bool
+	refusing       []string // masters that need TLS or a certificate, which the client lacks
 }
 
 // misconfigured returns the fix once all masters have refused the client's TLS settings. Masters can
 // differ during a rolling restart.
-func (t *attemptHistory) misconfigured(f *LeaderFinder, addr string, err error) error {
+func (h *attemptHistory) misconfigured(finder *LeaderFinder, addr string, err error) error {
 	fix := tlsconf.Misconfigured(err)
-	if fix == nil || t.unknown || rpc.FromService(err) {
+	if fix == nil || h.mayHaveApplied || rpc.FromService(err) {
 		return nil
 	}
-	if !slices.Contains(t.refusing, addr) {
-		t.refusing = append(t.refusing, addr)
+	if !slices.Contains(h.refusing, addr) {
+		h.refusing = append(h.refusing, addr)
 	}
-	if len(t.refusing) < len(f.Seeds()) {
+	if len(h.refusing) < len(finder.Seeds()) {
 		return nil
 	}
 	return fix
 }
 
-func (t *attemptHistory) record(err error, v errorClass) {
+func (h *attemptHistory) record(err error, class errorClass) {
 	// Prefer an earlier, more specific error to a timeout. A master that explains why there is no leader
 	// says more than the failed connections to the others, and so does one that needs TLS.
-	haveExplanation := errors.Is(t.last, model.ErrNoLeader) || len(t.refusing) > 0
+	haveExplanation := errors.Is(h.last, model.ErrNoLeader) || len(h.refusing) > 0
 	hidesExplanation := haveExplanation && !rpc.FromService(err)
 	lessSpecific := hidesExplanation || errors.Is(err, context.DeadlineExceeded)
-	if t.last == nil || !lessSpecific {
-		t.last = err
+	if h.last == nil || !lessSpecific {
+		h.last = err
 	}
-	t.unknown = t.unknown || v == ambiguous
-	t.leader = t.leader || errors.Is(err, model.ErrNotLeader) || errors.Is(err, model.ErrNoLeader)
+	h.mayHaveApplied = h.mayHaveApplied || class == ambiguous
+	h.reachedStandby = h.reachedStandby || errors.Is(err, model.ErrNotLeader) || errors.Is(err, model.ErrNoLeader)
 }
 
 // finalError wraps a permanent error. If the request expired after an ambiguous attempt, the
 // outcome remains unknown.
-func (t *attemptHistory) finalError(err error) error {
-	if t.unknown && !t.readOnly && errors.Is(err, model.ErrRequestExpired) {
-		return t.unknownError(err)
+func (h *attemptHistory) finalError(err error) error {
+	if h.mayHaveApplied && !h.readOnly && errors.Is(err, model.ErrRequestExpired) {
+		return h.unknownError(err)
 	}
-	return fmt.Errorf("%s: %w", t.what, err)
+	return fmt.Errorf("%s: %w", h.what, err)
 }
 
-func (t *attemptHistory) unknownError(err error) error {
+func (h *attemptHistory) unknownError(err error) error {
 	if errors.Is(err, model.ErrOutcomeUnknown) {
-		return fmt.Errorf("%s: %w", t.what, err)
+		return fmt.Errorf("%s: %w", h.what, err)
 	}
-	return fmt.Errorf("%s: %w: %w", t.what, model.ErrOutcomeUnknown, err)
+	return fmt.Errorf("%s: %w: %w", h.what, model.ErrOutcomeUnknown, err)
 }
 
 // contextError returns the error for a call whose context was done before it completed.
-func (t *attemptHistory) contextError(cause error) error {
+func (h *attemptHistory) contextError(cause error) error {
 	sentinel := model.ErrUnavailable
 	switch {
-	case t.unknown && !t.readOnly:
+	case h.mayHaveApplied && !h.readOnly:
 		sentinel = model.ErrOutcomeUnknown
-	case errors.Is(t.last, model.ErrOverloaded):
-		return fmt.Errorf("%s: %w (%w)", t.what, t.last, cause)
-	case t.leader:
+	case errors.Is(h.last, model.ErrOverloaded):
+		return fmt.Errorf("%s: %w (%w)", h.what, h.last, cause)
+	case h.reachedStandby:
 		sentinel = model.ErrNoLeader
 	}
-	if why, ok := strings.CutPrefix(t.last.Error(), sentinel.Error()+": "); ok && errors.Is(t.last, model.ErrNoLeader) {
-		return fmt.Errorf("%s: %w: %s (%w)", t.what, sentinel, why, cause)
+	if why, ok := strings.CutPrefix(h.last.Error(), sentinel.Error()+": "); ok && errors.Is(h.last, model.ErrNoLeader) {
+		return fmt.Errorf("%s: %w: %s (%w)", h.what, sentinel, why, cause)
 	}
-	// Do not wrap t.last: callers must not match its sentinels.
-	return fmt.Errorf("%s: %w: %w (last: %v)", t.what, sentinel, cause, t.last) //nolint:errorlint // see above
+	// Do not wrap h.last: callers must not match its sentinels.
+	return fmt.Errorf("%s: %w: %w (last: %v)", h.what, sentinel, cause, h.last) //nolint:errorlint // see above
 }
