@@ -10,9 +10,7 @@ type Scheduling struct {
 	s    *state
 	tick int64
 
-	barred  map[barredKey]map[model.WorkerID]bool
-	spares  map[spareKey]bool
-	largest *model.Amount // the most cores and the most memory of any worker
+	exclusions exclusionCache
 }
 
 // Settings returns the scheduler settings.

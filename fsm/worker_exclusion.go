@@ -19,12 +19,15 @@ func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) Resul
 	}
 	list, wasAside := slices.Clone(w.Exclusions), w.SetAside()
 	i := slices.IndexFunc(list, func(y model.WorkerExclusion) bool { return y.ExclusionScope == x.ExclusionScope })
+	exists := i >= 0
+	alreadyLifted := p.GetLift() && !exists
+	alreadyStored := !p.GetLift() && exists && list[i] == x
 	switch {
-	case p.GetLift() && i < 0, !p.GetLift() && i >= 0 && list[i] == x:
+	case alreadyLifted || alreadyStored:
 		return Result{Repeated: true}
 	case p.GetLift():
 		list = slices.Concat(list[:i], list[i+1:])
-	case i >= 0:
+	case exists:
 		list[i] = x
 	case len(list) > model.MaxWorkerExclusions: // one more is for all users
 		return reject(model.RejectTooMany, "worker %s already has %d exclusions", w.ID, len(list))
@@ -57,120 +60,136 @@ func (v *Scheduling) HasWorkerExclusions() bool {
 	return false
 }
 
-// Excluded returns the workers that the job must not use for now. Work with the same exclusions
-// gets the same set, which must not be modified.
-func (v *Scheduling) Excluded(a *model.Job) map[model.WorkerID]bool {
-	var own []byte
-	for _, x := range a.Excluded {
+// Excluded returns the workers that a job must not use for now. The caller must not modify the set.
+//
+// A job always avoids the workers on which its own processes have failed. It also avoids the workers that exclude
+// its user, unless it could then never run. For example, if the only GPU worker excludes Ann, her GPU job still
+// uses that worker, and her other jobs do not.
+func (v *Scheduling) Excluded(job *model.Job) map[model.WorkerID]bool {
+	own := v.excludedByJob(job)
+	forUser := v.excludedForUser(job.Tenant().User)
+	if len(forUser.ids) == 0 {
+		return own.ids
+	}
+	both := v.union(own, forUser)
+	if !v.canRunWithout(job, both) {
+		return own.ids
+	}
+	return both.ids
+}
+
+// workerSet is an immutable set, whose address identifies it in an exclusionCache.
+type workerSet struct{ ids map[model.WorkerID]bool }
+
+// exclusionCache keeps Excluded from visiting all workers for each of thousands of waiting jobs. It also gives jobs
+// with the same exclusions the same map, which the scheduler uses as a key of its own caches.
+type exclusionCache struct {
+	byJob   memo[string, *workerSet] // by the joined IDs of the workers
+	forUser memo[string, *workerSet]
+	unions  memo[[2]*workerSet, *workerSet]
+	fits    memo[fitQuestion, bool]
+	largest *model.Amount // the most cores and the most memory of any worker
+}
+
+// memo holds the results of a function. The zero value is ready for use.
+type memo[K comparable, V any] struct{ results map[K]V }
+
+func (m *memo[K, V]) get(key K, compute func() V) V {
+	result, known := m.results[key]
+	if known {
+		return result
+	}
+	if m.results == nil {
+		m.results = make(map[K]V)
+	}
+	m.results[key] = compute()
+	return m.results[key]
+}
+
+// excludedByJob returns the workers of a job's own exclusions that have not expired.
+func (v *Scheduling) excludedByJob(job *model.Job) *workerSet {
+	var key []byte
+	for _, x := range job.Excluded {
 		if v.tick < x.UntilTick {
-			own = append(append(own, x.Worker...), 0)
+			key = append(append(key, x.Worker...), 0)
 		}
 	}
-	key := barredKey{own: string(own), user: a.Tenant().User, ofUser: true}
-	if len(v.barredSet(barredKey{user: key.user, ofUser: true}, nil)) == 0 || !v.appCanSpare(key, a) {
-		key = barredKey{own: key.own}
-	}
-	return v.barredSet(key, a)
+	return v.exclusions.byJob.get(string(key), func() *workerSet {
+		if len(key) == 0 {
+			return &workerSet{}
+		}
+		return &workerSet{job.ExcludedAt(v.tick)}
+	})
 }
 
-// barredKey names a set of excluded workers.
-type barredKey struct {
-	own    string // lists an application's own exclusions
-	ofUser bool   // the set includes the workers that exclude user
-	user   string
+// excludedForUser returns the schedulable workers that exclude a user.
+func (v *Scheduling) excludedForUser(user string) *workerSet {
+	return v.exclusions.forUser.get(user, func() *workerSet {
+		excludesUser := func(x model.WorkerExclusion) bool { return x.Bars(user) }
+		ids := make(map[model.WorkerID]bool)
+		for w := range v.ExcludingWorkers {
+			if w.Schedulable() && slices.ContainsFunc(w.Exclusions, excludesUser) {
+				ids[w.ID] = true
+			}
+		}
+		return &workerSet{ids}
+	})
 }
 
-// barredSet builds a set once, because thousands of waiting jobs may share it. a is the source of key.own.
-func (v *Scheduling) barredSet(key barredKey, a *model.Job) map[model.WorkerID]bool {
-	set, known := v.barred[key]
-	if known || key == (barredKey{}) {
-		return set
+func (v *Scheduling) union(a, b *workerSet) *workerSet {
+	if len(a.ids) == 0 {
+		return b
 	}
-	switch {
-	case key.own == "":
-		set = v.barring(key.user)
-	case key.ofUser:
-		set = maps.Clone(v.barredSet(barredKey{user: key.user, ofUser: true}, nil))
-		maps.Copy(set, a.ExcludedAt(v.tick))
-	default:
-		set = a.ExcludedAt(v.tick)
-	}
-	if v.barred == nil {
-		v.barred = make(map[barredKey]map[model.WorkerID]bool)
-	}
-	v.barred[key] = set
-	return set
+	return v.exclusions.unions.get([2]*workerSet{a, b}, func() *workerSet {
+		ids := maps.Clone(a.ids)
+		maps.Copy(ids, b.ids)
+		return &workerSet{ids}
+	})
 }
 
-// appCanSpare reports whether every profile of an application could run without a set of workers.
-func (v *Scheduling) appCanSpare(key barredKey, a *model.Job) bool {
-	for id, p := range a.Profiles {
-		need := 1
+// fitQuestion holds the arguments of FitsExcept in a comparable form.
+type fitQuestion struct {
+	excluded           *workerSet
+	processes, cores   int
+	memoryMiB          int64
+	resourcesAndLabels string
+}
+
+// canRunWithout reports whether every profile of a job would fit on the other workers, if those were idle.
+func (v *Scheduling) canRunWithout(job *model.Job, excluded *workerSet) bool {
+	for id, profile := range job.Profiles {
+		size, labels := profile.Smallest(), job.Spec.Require
+		if v.tooLarge(size) {
+			return false
+		}
+		q := fitQuestion{excluded: excluded, processes: 1, cores: size.Cores, memoryMiB: size.MemoryMiB}
 		if id == model.ProfileDefault {
-			need = max(1, a.Spec.MinExecutors)
+			q.processes = max(1, job.Spec.MinExecutors)
 		}
-		if !v.canSpare(key, v.barredSet(key, a), need, p.Smallest(), a.Spec.Require) {
+		if len(size.Resources)+len(labels) > 0 {
+			q.resourcesAndLabels = fmt.Sprintf("%v%q", size.Resources, labels)
+		}
+		fits := v.exclusions.fits.get(q, func() bool { return v.FitsExcept(q.processes, size, labels, excluded.ids) })
+		if !fits {
 			return false
 		}
 	}
 	return true
 }
 
-// spareKey is what the result of canSpare depends on.
-type spareKey struct {
-	barredKey
-	need, cores int
-	memoryMiB   int64
-	rest        string
-}
-
-// canSpare is FitsExcept with a cache. key names set.
-func (v *Scheduling) canSpare(
-	key barredKey, set map[model.WorkerID]bool, need int, p model.Profile, require map[string]string,
-) bool {
-	if v.tooLarge(p) {
-		return false
-	}
-	request := spareKey{barredKey: key, need: need, cores: p.Cores, memoryMiB: p.MemoryMiB}
-	if len(p.Resources)+len(require) > 0 {
-		request.rest = fmt.Sprintf("%v%q", p.Resources, require)
-	}
-	fits, known := v.spares[request]
-	if known {
-		return fits
-	}
-	if v.spares == nil {
-		v.spares = make(map[spareKey]bool)
-	}
-	v.spares[request] = v.FitsExcept(need, p, require, set)
-	return v.spares[request]
-}
-
-// tooLarge reports whether no worker has the cores or the memory for p. It spares a backlog of different
-// sizes one visit of all workers for each.
+// tooLarge reports whether no worker has the cores or the memory for p. Without this shortcut, each size in a
+// backlog of oversized jobs would cost one visit of all workers.
 func (v *Scheduling) tooLarge(p model.Profile) bool {
-	if v.largest == nil {
-		v.largest = &model.Amount{}
+	largest := v.exclusions.largest
+	if largest == nil {
+		largest = &model.Amount{}
 		for w := range (&View{s: v.s}).Workers {
-			v.largest.Cores = max(v.largest.Cores, w.Offer.Cores)
-			v.largest.MemoryMiB = max(v.largest.MemoryMiB, w.Offer.MemoryMiB)
+			largest.Cores = max(largest.Cores, w.Offer.Cores)
+			largest.MemoryMiB = max(largest.MemoryMiB, w.Offer.MemoryMiB)
 		}
+		v.exclusions.largest = largest
 	}
-	return p.Cores > v.largest.Cores || p.MemoryMiB > v.largest.MemoryMiB
-}
-
-// barring returns the schedulable workers that exclude a user, or nil.
-func (v *Scheduling) barring(user string) (set map[model.WorkerID]bool) {
-	for w := range v.ExcludingWorkers {
-		barsUser := func(x model.WorkerExclusion) bool { return x.Bars(user) }
-		if w.Schedulable() && slices.ContainsFunc(w.Exclusions, barsUser) {
-			if set == nil {
-				set = make(map[model.WorkerID]bool)
-			}
-			set[w.ID] = true
-		}
-	}
-	return set
+	return p.Cores > largest.Cores || p.MemoryMiB > largest.MemoryMiB
 }
 
 // FitsExcept reports whether the workers that are not in skip could run need processes when idle.
