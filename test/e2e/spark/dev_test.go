@@ -21,19 +21,23 @@ from pyspark.sql import SparkSession
 sc = SparkSession.builder.getOrCreate().sparkContext
 print("length", sc.parallelize([0], 1).map(lambda _: len(os.environ["DB_PASSWORD"])).sum())
 `
+	const asNotebook = "import sys; sys.ps1 = 'In : '\n" // as IPython does
+	const slowQuery = `
+spark.range(1).selectExpr("reflect('java.lang.Thread', 'sleep', id + 5000)").collect()
+`
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		u := e2e.NewDevUser(t, "PYTHONPATH="+filepath.Dir(s.Home))
 		dev := u.Start(t)
 		cell := dev.AwaitLog(t, `(?s)import hearth_spark.*show\(\)`)[0]
-		for name, text := range map[string]string{"cell.py": cell, "etl.py": job} {
+		for name, text := range map[string]string{"cell.py": asNotebook + cell + slowQuery, "etl.py": job} {
 			if err := os.WriteFile(filepath.Join(u.Home, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
 		notebook := e2e.StartLogged(t, "notebook", []string{"HOME=" + u.Home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="}, "bash", "-euc",
 			e2e.WheelScript(t, u.Home, "connect")+matchClient(s.Version, s.Home)+"~/venv/bin/python ~/cell.py")
-		if out := notebook.Succeed(t); !strings.Contains(out, "|  4|") {
-			t.Errorf("the cell has printed %q, want five rows", out)
+		if out := notebook.Succeed(t); !strings.Contains(out, "|  4|") || !strings.Contains(out, "% Complete") {
+			t.Errorf("the cell has printed %q, want five rows and a progress bar", out)
 		}
 
 		u.Run(t, "swordfish", "secret", "set", "shop-db").WantCode(t, 0)
