@@ -240,8 +240,11 @@ const (
 	LogProgress LogStream = "progress"
 )
 
-// Valid reports whether s is a stream that workers store and archive, which LogProgress is not.
-func (s LogStream) Valid() bool { return s == LogStdout || s == LogStderr || s == LogEvents }
+// Stored reports whether s is a stream that workers store and archive, which LogProgress is not.
+func (s LogStream) Stored() bool { return s == LogStdout || s == LogStderr || s == LogEvents }
+
+// Readable reports whether a LogRequest may name s.
+func (s LogStream) Readable() bool { return s.Stored() || s == LogProgress }
 
 // LogRequest selects part of an executor's output.
 type LogRequest struct {

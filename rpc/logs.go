@@ -36,7 +36,7 @@ func serveLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[pb.LogChunk], rea
 }
 
 func checkLogRequest(r api.LogRequest) error {
-	if !r.Stream.Valid() {
+	if !r.Stream.Readable() {
 		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q",
 			r.Ref, model.ErrInvalid, r.Stream, api.LogStdout, api.LogStderr)
 	}

@@ -49,7 +49,7 @@ func wellFormed(batch wire.LogBatch) bool {
 	}
 	for _, piece := range batch.Pieces {
 		validOffset := piece.Offset >= 0 && piece.Offset <= maxOffset
-		if !api.LogStream(piece.Stream).Valid() || !validOffset || len(piece.Data) > wire.MaxLogPieceBytes {
+		if !api.LogStream(piece.Stream).Stored() || !validOffset || len(piece.Data) > wire.MaxLogPieceBytes {
 			return false
 		}
 	}

@@ -56,7 +56,7 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	if !req.Stream.Valid() && req.Stream != api.LogProgress {
+	if !req.Stream.Readable() {
 		return fmt.Errorf("read log of %s: stream %q: %w", req.Ref, req.Stream, model.ErrInvalid)
 	}
 	release, err := l.slots.Take(limit.UserFrom(ctx), 1)
