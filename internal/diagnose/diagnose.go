@@ -60,11 +60,13 @@ type Logs struct {
 
 // Program diagnoses a failed process other than Spark from its last line.
 func Program(l Logs) Finding {
-	stdout := lastProgramLine(l.Stdout)
-	if !errorWord.MatchString(stdout) { // it is probably data
+	l = l.plain()
+	stdout := fromException(l.Stdout, lastProgramLine(l.Stdout))
+	isException := pythonError.MatchString(stdout) && strings.Contains(l.Stdout, plainFrame)
+	if !isException && !errorWord.MatchString(stdout) { // it is probably data
 		stdout = ""
 	}
-	line := l.lastLine(stdout, lastProgramLine(l.Stderr))
+	line := l.lastLine(stdout, fromException(l.Stderr, lastProgramLine(l.Stderr)))
 	r, _ := classify([]string{line})
 	return Finding{Cause: r.cause, Remedy: cmp.Or(r.program, r.executor), Quote: line}
 }
@@ -72,6 +74,7 @@ func Program(l Logs) Finding {
 // Driver diagnoses a failed Spark driver from the tails of its logs. It blames an executor only if a task
 // failed with the error that ended the driver, since a job survives most failed tasks.
 func Driver(l Logs) Finding {
+	l = l.plain()
 	r, quote := classify(fatalError(l))
 	const maxTasks = 64 // bounds the work for a hostile log
 	for _, log := range []string{l.Stderr, l.Stdout} {
@@ -96,7 +99,9 @@ func Driver(l Logs) Finding {
 // DriverWithoutException is Driver for a Python program that is known to have caught all its errors. Many log one and
 // then exit, so the last is still reported.
 func DriverWithoutException(l Logs) Finding {
-	f, caught := Driver(l), lastTraceback(l.Stdout)
+	f := Driver(l)
+	l = l.plain()
+	caught := lastTraceback(l.Stdout)
 	if caught == nil || jvmError(l.Stderr) != nil {
 		return f
 	}

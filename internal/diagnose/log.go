@@ -20,7 +20,7 @@ var (
 	errorPrefix = regexp.MustCompile(`^(Caused by: |: |Exception in thread ".*?" )`)
 	errorName   = regexp.MustCompile(`^[\w.$]*(Error|Exception)(:|$)`)
 	// pythonError also matches other names, and so applies only to the line after a traceback.
-	pythonError = regexp.MustCompile(`^[\w.]+(:|$)`)
+	pythonError = regexp.MustCompile(`^[\w.]+(: |:?$)`)
 	logHeader   = regexp.MustCompile(`^\S.{0,40}\b(TRACE|DEBUG|INFO|WARN|ERROR)[ "\]]`)
 	textLine    = regexp.MustCompile(`^[\w\[{#]`)
 	// pluginFrame matches the stack frames in which Spark loads what its settings name: plugins, listeners, shuffle

@@ -285,7 +285,7 @@ func TestStderrTail_InFailureReason(t *testing.T) {
 		{"trailing blank lines", top + "it\n\n  \r\n", "exit code 3: it"},
 		{"header only", top, "exit code 3"},
 		{"no output at all", "", "exit code 3"},
-		{"control characters and invalid UTF-8", top + "\x1b[31mred\x1b[0m \xff\tend\n", "exit code 3: [31mred [0m ? end"},
+		{"control characters and invalid UTF-8", top + "\x1b[31mred\x1b[0m \xff\tend\n", "exit code 3: red ? end"},
 		{
 			"a secret", top + "cannot log in with --password hunter2 TOKEN=abc\n",
 			"exit code 3: cannot log in with --password *********(redacted) TOKEN=*********(redacted)",

@@ -1,0 +1,39 @@
+package diagnose
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+// The files hold the real output of each library.
+func TestQuote_StartsAtTheExceptionsName(t *testing.T) {
+	const missing = "MissingConfig: Given configuration path either does not exist or is not a valid directory: " +
+		"/var/lib/hearth-worker/work/users/ann/jobs/driver-20261130061500-0003/attempt/1/conf/base"
+	for name, want := range map[string]string{
+		"rich": missing, "rich-color": missing, "loguru": missing, "ipython": missing, "group": "KeyError: 'day'",
+		"pydantic": "pydantic_core._pydantic_core.ValidationError: 1 validation error for int",
+	} {
+		data, err := os.ReadFile("testdata/python-" + name + ".txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		log := string(data)
+		for process, got := range map[string]Finding{
+			"driver":             Driver(Logs{Stdout: log + "INFO:py4j.clientserver:Closing down clientserver connection\n"}),
+			"program":            Program(Logs{Stderr: log}),
+			"program, on stdout": Program(Logs{Stdout: log}),
+		} {
+			if !strings.HasPrefix(got.Quote, want) || strings.Contains(got.Quote, "py4j") {
+				t.Errorf("%s in a %s: got %q, want %q", name, process, got.Quote, want)
+			}
+		}
+	}
+}
+
+func TestQuote_IncludesAMessageThatStartsOnTheNextLine(t *testing.T) {
+	log := "Traceback (most recent call last):\n  File \"a.py\", line 1\n    load()\nDatasetError: \nno dataset 'orders'\n"
+	if got, want := Driver(Logs{Stdout: log}).Quote, "DatasetError: no dataset 'orders'"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
