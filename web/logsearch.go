@@ -1,16 +1,17 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/logsearch"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
 )
@@ -44,6 +45,24 @@ type searchedLog struct {
 	Err  error
 
 	bytesRead int64
+}
+
+// logHit is a logsearch.Hit for a template.
+type logHit struct {
+	Offset               int64
+	Before, Match, After string
+}
+
+// add counts a matching line, and keeps an excerpt of the first maxHits lines.
+func (l *searchedLog) add(hit logsearch.Hit, maxHits int) {
+	l.Lines++
+	if len(l.Hits) < maxHits {
+		before, after := hit.Excerpt().Context()
+		l.Hits = append(l.Hits, logHit{
+			Offset: hit.Offset, Match: string(hit.Match),
+			Before: strings.ToValidUTF8(before, ""), After: strings.ToValidUTF8(after, ""),
+		})
+	}
 }
 
 // Path returns the path of the log's page.
@@ -110,12 +129,11 @@ func (h *Handler) searchJob(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	b := searchBody{Job: job.ID, Name: job.Name}
-	var processes []api.ExecutorView
+	var processes []logsearch.Process
 	processes, b.OmittedProcesses, b.OmittedApps = h.processesToSearch(readerOf(r), job)
-	for _, e := range processes {
+	for _, p := range processes {
 		for _, stream := range []api.LogStream{api.LogStdout, api.LogStderr} {
-			ref := model.ExecutorRef{Job: e.Job, Executor: e.ID}
-			b.Logs = append(b.Logs, searchedLog{Ref: ref, Stream: stream, Worker: e.WorkerName})
+			b.Logs = append(b.Logs, searchedLog{Ref: p.Ref, Stream: stream, Worker: p.View().WorkerName})
 		}
 	}
 	h.search(r, &b)
@@ -132,69 +150,33 @@ func (h *Handler) showSearch(w http.ResponseWriter, r *http.Request, subject str
 	return nil
 }
 
-// processesToSearch returns at most maxSearchProcesses processes, in the order in which `hearth logs --grep` prefers
-// them: the driver's latest attempt, then those that failed, those that run, and the newest.
+// processesToSearch returns the maxSearchProcesses most interesting processes of a job, in that order.
 func (h *Handler) processesToSearch(
 	who api.Reader, job api.JobView,
-) (list []api.ExecutorView, omitted, omittedApps int) {
-	total := 0
-	add := func(id model.JobID, recorded []api.ExecutorView, first, ever int) {
-		found, count := launchedProcesses(id, recorded, first, ever)
-		list, total = append(list, found...), total+count
+) (list []logsearch.Process, omitted, omittedApps int) {
+	executorsOf := func(v api.JobView) logsearch.Part {
+		return logsearch.Part{ID: v.ID, Recorded: v.Executors, Evicted: max(0, executorsEver(v)-len(v.Executors))}
 	}
-	if d := job.ClusterDriver; d == nil {
-		add(job.ID, job.Executors, 0, executorsEver(job))
-	} else {
-		add(d.ID, d.Attempts, 1, len(d.Attempts)+d.EvictedAttempts)
+	parts := []logsearch.Part{executorsOf(job)}
+	if d := job.ClusterDriver; d != nil {
+		parts[0] = logsearch.Part{ID: job.ID, Recorded: d.Attempts, Evicted: d.EvictedAttempts}
 		omittedApps = len(d.Apps)
 		// The view of the whole job does not say how many executors each application has had.
-		for _, id := range newestFirst(d.Apps[max(0, len(d.Apps)-maxSearchApps):]) {
+		for _, id := range d.Apps[max(0, len(d.Apps)-maxSearchApps):] {
 			if app, err := h.cfg.Source.AppRecord(who, id); err == nil && who.Sees(app.Ownership()) {
-				add(id, app.Executors, 0, executorsEver(app))
+				parts = append(parts, executorsOf(app))
 				omittedApps--
 			}
 		}
 	}
-	rank := func(e api.ExecutorView) int {
-		switch {
-		case model.IsDriver(e.Job) && int(e.ID) == job.ClusterDriver.Attempt:
-			return 0
-		case markKind(e.Cause) == markFailure:
-			return 1
-		case !e.Terminal:
-			return 2
-		}
-		return 3
+	for _, part := range parts {
+		omitted += max(0, part.Evicted-maxSearchProcesses)
 	}
-	slices.SortStableFunc(list, func(a, b api.ExecutorView) int { return cmp.Compare(rank(a), rank(b)) })
-	list = list[:min(len(list), maxSearchProcesses)]
-	return list, total - len(list), omittedApps
-}
-
-// launchedProcesses returns the processes of one application or driver that may have output, the newest first. It
-// has had ever processes, which are numbered from first. Those whose records were evicted still have logs, so the
-// list includes the newest maxSearchProcesses of them. count includes them all.
-func launchedProcesses(
-	id model.JobID, recorded []api.ExecutorView, first, ever int,
-) (list []api.ExecutorView, count int) {
-	known := make(map[model.ExecutorID]bool, len(recorded))
-	for _, e := range recorded {
-		known[e.ID] = true
-		if hasLog(e) {
-			list = append(list, e)
-		}
-	}
-	evicted := max(0, ever-len(recorded))
-	count = len(list) + evicted
-	left := min(evicted, maxSearchProcesses)
-	for n := first + ever - 1; n >= first && left > 0; n-- {
-		if !known[model.ExecutorID(n)] {
-			list = append(list, api.ExecutorView{Job: id, ID: model.ExecutorID(n), Terminal: true})
-			left--
-		}
-	}
-	slices.SortFunc(list, func(a, b api.ExecutorView) int { return cmp.Compare(b.ID, a.ID) })
-	return list, count
+	notLaunched := func(p logsearch.Process) bool { return p.Record != nil && !hasLog(*p.Record) }
+	list = slices.DeleteFunc(logsearch.List(parts, maxSearchProcesses), notLaunched)
+	list, rest := logsearch.Prefer(list, maxSearchProcesses)
+	slices.SortFunc(list, logsearch.ByInterest)
+	return list, omitted + len(rest), omittedApps
 }
 
 // search looks for the parameter q in b.Logs, which share maxSearchBytes and maxSearchHits equally. It ends the
@@ -215,7 +197,9 @@ func (h *Handler) search(r *http.Request, b *searchBody) {
 	for i := range b.Logs {
 		readers.Go(func() error {
 			log := &b.Logs[i]
-			h.searchEnd(ctx, readerOf(r), log, newLogMatcher(b.Text, hits), b.ShareBytes)
+			m := logsearch.Matcher{Pattern: logsearch.Text(b.Text)}
+			m.Found = func(hit logsearch.Hit) { log.add(hit, hits) }
+			h.searchEnd(ctx, readerOf(r), log, &m, b.ShareBytes)
 			turn.Charge(limit.ConnectionCost + time.Duration(log.bytesRead)*searchByteCost)
 			return nil
 		})
@@ -224,7 +208,7 @@ func (h *Handler) search(r *http.Request, b *searchBody) {
 }
 
 // searchEnd passes the last bytes of a log to m, and records the result in log.
-func (h *Handler) searchEnd(ctx context.Context, who api.Reader, log *searchedLog, m *logMatcher, bytes int64) {
+func (h *Handler) searchEnd(ctx context.Context, who api.Reader, log *searchedLog, m *logsearch.Matcher, bytes int64) {
 	err := ctx.Err()
 	if err == nil {
 		req := api.LogRequest{Ref: log.Ref, Stream: log.Stream, Offset: -bytes}
@@ -233,7 +217,7 @@ func (h *Handler) searchEnd(ctx context.Context, who api.Reader, log *searchedLo
 				log.Cut = c.Offset > 0 && !c.Truncated
 			}
 			log.Incomplete = log.Incomplete || c.Truncated || c.Unfinished
-			m.add(c.Offset, c.Data)
+			m.Add(c.Offset, c.Data)
 			log.bytesRead += int64(len(c.Data))
 			if log.bytesRead >= bytes { // a process may write faster than this reads
 				return errLimitReached
@@ -241,8 +225,7 @@ func (h *Handler) searchEnd(ctx context.Context, who api.Reader, log *searchedLo
 			return nil
 		})
 	}
-	m.flush()
-	log.Hits, log.Lines = m.hits, m.lines
+	m.Flush()
 	switch {
 	case err == nil, errors.Is(err, errLimitReached):
 	case ctx.Err() != nil:

@@ -4,52 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/support/leaktest"
 )
-
-func TestLogMatcher_DoesNotDependOnChunks(t *testing.T) {
-	t.Parallel()
-	const log = "İ\xff no\nan ÄRGER.* twice ärger.*\r\närgerlich\rlast Ärger.*"
-	want := []logHit{
-		{int64(strings.Index(log, "ÄRGER")), "an ", "ÄRGER.*", " twice ärger.*"},
-		{int64(strings.Index(log, "Ärger")), "last ", "Ärger.*", ""},
-	}
-	for size := 1; size <= len(log); size++ {
-		m, offset := newLogMatcher("äRger.*", 10), int64(0)
-		for chunk := range slices.Chunk([]byte(log), size) {
-			m.add(offset, chunk)
-			offset += int64(len(chunk))
-		}
-		m.flush()
-		if diff := cmp.Diff(want, m.hits); diff != "" || m.lines != 2 {
-			t.Fatalf("chunks of %d bytes: got %d lines; hits (-want +got):\n%s", size, m.lines, diff)
-		}
-	}
-}
-
-func TestLogMatcher_HoldsLittleOfALongLine(t *testing.T) {
-	t.Parallel()
-	m, filler := newLogMatcher("needle", 10), strings.Repeat("x", 2*maxHeldLine)
-	m.add(0, []byte(filler+"nee"))
-	if len(m.held) > maxHeldLine {
-		t.Errorf("the matcher holds %d bytes", len(m.held))
-	}
-	m.add(int64(len(filler))+3, []byte("dle"+filler))
-	m.flush()
-	if len(m.hits) != 1 || m.hits[0].Offset != int64(len(filler)) || len(m.hits[0].After) > 2*hitContext {
-		t.Errorf("got %.600v, want one short hit at %d", fmt.Sprint(m.hits), len(filler))
-	}
-}
 
 // readingWith replaces ReadLog.
 type readingWith struct {

@@ -62,39 +62,17 @@ func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.Execut
 	for _, e := range p.executors {
 		add(e)
 	}
-	for id := range p.evictedIDs {
+	for id := range p.part().EvictedIDs {
 		add(evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}))
 	}
 	slices.SortFunc(out, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	return out
 }
 
-// evictedIDs yields the IDs of the evicted executors or attempts, in order. IDs are consecutive, so they are the
-// lowest ones that are not listed.
-func (p progress) evictedIDs(yield func(model.ExecutorID) bool) {
-	listed := make(map[model.ExecutorID]bool, len(p.executors))
-	for _, e := range p.executors {
-		listed[e.ID] = true
-	}
-	var id model.ExecutorID
-	if model.IsDriver(model.JobID(p.id)) {
-		id = 1
-	}
-	for left := p.evicted; left > 0; id++ {
-		if listed[id] {
-			continue
-		}
-		if !yield(id) {
-			return
-		}
-		left--
-	}
-}
-
 // terminatedIDs returns the set of the executors or attempts that have terminated.
 func (p progress) terminatedIDs() map[model.ExecutorID]bool {
 	ids := map[model.ExecutorID]bool{}
-	for id := range p.evictedIDs {
+	for id := range p.part().EvictedIDs {
 		ids[id] = true
 	}
 	for _, e := range p.executors {

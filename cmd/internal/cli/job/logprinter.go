@@ -120,7 +120,7 @@ func (l *logPrinter) copies(e api.ExecutorView, tail logTail) []*logCopy {
 	if l.pattern != nil {
 		for _, c := range out {
 			prefix := fmt.Sprintf("%s/%s: ", c.req.Ref, c.req.Stream)
-			c.matcher = &lineMatcher{pattern: l.pattern, prefix: prefix, out: c.w}
+			c.matcher = newLineMatcher(l.pattern, prefix, c.w)
 			c.w = c.matcher
 		}
 	}

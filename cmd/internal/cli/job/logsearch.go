@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/logsearch"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
@@ -82,12 +83,12 @@ func (g *logSearch) run(ctx context.Context, target logTarget) error {
 	// With --follow, the active processes are left to the followers.
 	list := all
 	if g.options.follow {
-		list = slices.DeleteFunc(slices.Clone(all), func(p process) bool { return !p.view().Terminal })
+		list = slices.DeleteFunc(slices.Clone(all), func(p logsearch.Process) bool { return !p.View().Terminal })
 	}
-	var omitted []process
+	var omitted []logsearch.Process
 	g.tail = g.options.tail
 	if !g.options.hasTail {
-		list, omitted = preferProcesses(list, searchProcesses)
+		list, omitted = logsearch.Prefer(list, searchProcesses)
 		g.tail.bytes = shareOfSearch((len(all) - len(omitted)) * g.options.countStreams())
 	}
 	err = g.searchAll(ctx, list)
@@ -195,6 +196,35 @@ func (g *logSearch) printer(c logReader, out, notices io.Writer) *logPrinter {
 	return l
 }
 
+// lineMatcher is a writer that passes on the matching lines of one stream, each with a prefix.
+type lineMatcher struct {
+	search  logsearch.Matcher
+	offset  int64
+	matches bytes.Buffer
+	out     io.Writer // gets only whole lines
+}
+
+func newLineMatcher(pattern *regexp.Regexp, prefix string, out io.Writer) *lineMatcher {
+	m := &lineMatcher{out: out}
+	m.search.Pattern = pattern
+	m.search.Found = func(hit logsearch.Hit) { m.matches.WriteString(prefix + hit.String() + "\n") }
+	return m
+}
+
+func (m *lineMatcher) Write(p []byte) (int, error) {
+	m.search.Add(m.offset, p)
+	m.offset += int64(len(p))
+	_, err := m.matches.WriteTo(m.out)
+	return len(p), err
+}
+
+// flush searches the unfinished line. Call it at the end of the stream and at a gap.
+func (m *lineMatcher) flush() error {
+	m.search.Flush()
+	_, err := m.matches.WriteTo(m.out)
+	return err
+}
+
 // flagWriter notes that something was written.
 type flagWriter struct {
 	written *atomic.Bool
@@ -207,7 +237,7 @@ func (f flagWriter) Write(p []byte) (int, error) {
 }
 
 // searchAll reads the processes concurrently, and prints their matches and warnings in the order of list.
-func (g *logSearch) searchAll(ctx context.Context, list []process) error {
+func (g *logSearch) searchAll(ctx context.Context, list []logsearch.Process) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(searchAhead)
 	reads := make(chan struct{}, searchReads)
@@ -224,7 +254,7 @@ func (g *logSearch) searchAll(ctx context.Context, list []process) error {
 		group.Go(func() error {
 			var warnings bytes.Buffer
 			l := g.printer(idleTimeoutReader{g.c, g.options.timeout}, out, &warnings)
-			err := g.read(groupCtx, l, p.view())
+			err := g.read(groupCtx, l, p.View())
 			<-reads
 			if err != nil {
 				return err
@@ -276,10 +306,10 @@ func (g *logSearch) read(ctx context.Context, l *logPrinter, e api.ExecutorView)
 }
 
 // count records that l has searched p, and prints its warnings.
-func (g *logSearch) count(p process, l *logPrinter, warnings []byte) {
+func (g *logSearch) count(p logsearch.Process, l *logPrinter, warnings []byte) {
 	g.searched++
 	if l.cut.Load() {
-		g.cut = append(g.cut, p.ref)
+		g.cut = append(g.cut, p.Ref)
 	}
 	if !l.incomplete.Load() {
 		return
@@ -291,7 +321,7 @@ func (g *logSearch) count(p process, l *logPrinter, warnings []byte) {
 }
 
 // report says what was not searched, and how to search it.
-func (g *logSearch) report(list, omitted []process) {
+func (g *logSearch) report(list, omitted []logsearch.Process) {
 	warn := func(format string, args ...any) {
 		_, _ = fmt.Fprintf(g.s.Err, "hearth: warning: "+format+"\n", args...)
 	}
@@ -303,11 +333,11 @@ func (g *logSearch) report(list, omitted []process) {
 		warn("the output of %d more processes is missing or incomplete", g.incomplete-searchWarnings)
 	}
 	if g.searched < len(list) {
-		warn("stopped at %s, after %d of %d processes", list[g.searched].ref, g.searched, len(list))
+		warn("stopped at %s, after %d of %d processes", list[g.searched].Ref, g.searched, len(list))
 	}
 	if n := len(omitted); n > 0 {
 		warn("the search is limited to %d of %d processes, the failed, running and newest ones; "+
-			"it omits %d between %s and %s", len(list), len(list)+n, n, omitted[0].ref, omitted[n-1].ref)
+			"it omits %d between %s and %s", len(list), len(list)+n, n, omitted[0].Ref, omitted[n-1].Ref)
 	}
 	if n := len(g.cut); n > 0 {
 		warn("searched only the last %s of each log, which omits earlier output of %d of %d processes, such as %s",
