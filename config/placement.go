@@ -12,15 +12,6 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Defaults that `hearth submit` and the HTTP API share.
-const (
-	DefaultSubmitMemory = "512m"
-	// DefaultDriverMemory matches spark.driver.memory.
-	DefaultDriverMemory = "1g"
-	// DefaultArrayRetries applies only to arrays. A single command may not be safe to repeat.
-	DefaultArrayRetries = 3
-)
-
 // PlacementFlags are the queue, label and resource flags shared by all commands that
 // submit jobs.
 type PlacementFlags struct {

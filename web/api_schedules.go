@@ -5,6 +5,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
@@ -75,7 +76,7 @@ func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.JobSpec,
 		return model.JobSpec{}, "", invalid("cron: must not be empty; send a body such as %s", exampleSchedule)
 	case job.GetRequestId() != "":
 		return model.JobSpec{}, "", invalid("request_id: applies to the whole request; move it next to cron")
-	case givenName(job) == "":
+	case jobspec.GivenName(job) == "":
 		return model.JobSpec{}, "", invalid("name: a schedule is identified by the name of its job; set name in job")
 	}
 	return h.submittedJob(job)

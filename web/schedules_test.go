@@ -278,7 +278,7 @@ func TestSubmit_NotifyNeedsAName(t *testing.T) {
 	_, _, appErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, Notify: "oncall"}, api.ClusterView{}, nil)
 	_, _, driverErr := specOf(&apiv1.SubmitRequest{Command: []string{"python"}, DeployMode: "cluster", Notify: "oncall"}, api.ClusterView{}, nil)
 	for _, err := range []error{appErr, driverErr} {
-		wants(t, fmt.Sprint(err), "notify:", "set name")
+		wants(t, fmt.Sprint(err), "notify needs name")
 	}
 }
 

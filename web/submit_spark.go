@@ -16,6 +16,13 @@ import (
 func sparkSpecOf(
 	in *apiv1.SubmitRequest, files []model.File, cluster api.ClusterView, defaults map[string]string,
 ) (model.JobSpec, string, error) {
+	if in.GetDeployMode() == "client" {
+		return model.JobSpec{}, "", invalid("deploy_mode client: the driver of a Spark application that is sent " +
+			"to the masters runs in the cluster; omit deploy_mode, or run spark-submit yourself")
+	}
+	if in.GetChdir() != "" {
+		return model.JobSpec{}, "", invalid("chdir: does not apply to a Spark application; remove it")
+	}
 	app := in.GetSpark()
 	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
 		if !strings.HasPrefix(key, "spark.") {

@@ -156,21 +156,15 @@ func groupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
 
 func (r *recurringFlags) scheduled() bool { return r.cron != "" }
 
-// checkRecurring adds any errors in the recurringFlags to ps, and sets their field named. name is the one that the
+// checkSchedule adds any errors in the use of --schedule to ps, and sets recurring.named. name is the one that the
 // user has given, if any.
-func (f *workFlags) checkRecurring(name string, ps *problems) {
+func (f *workFlags) checkSchedule(name string, ps *problems) {
 	unnamed := strings.TrimSpace(name) == ""
 	f.recurring.named = !unnamed
 	r := f.recurring
 	if !r.scheduled() {
 		if r.timeZone != "" {
 			ps.add(errors.New("--time-zone applies to --schedule; add that, or remove --time-zone"))
-		}
-		if r.replace && unnamed {
-			ps.add(errors.New("--replace needs --name, which selects the jobs to replace"))
-		}
-		if r.notify != "" && unnamed {
-			ps.add(errors.New("--notify needs --name, which identifies the job whose failures and recovery it reports"))
 		}
 		return
 	}
@@ -263,14 +257,6 @@ func (ps *problems) usageError(validate func() error) error {
 	return nil
 }
 
-// checkRuntime rejects a duration that truncates to 0 ms, which means no limit.
-func checkRuntime(d time.Duration) error {
-	if d != 0 && d < time.Millisecond {
-		return fmt.Errorf("--max-runtime %s: must be at least 1ms, or 0 for no limit", d)
-	}
-	return nil
-}
-
 func parseMemory(text string) (int64, error) {
 	mib, err := model.ParseMemory(text)
 	if err == nil && mib < 1 {
@@ -286,32 +272,27 @@ func wrapFlag(name string, err error) error {
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-// passEnv expands each bare NAME in list to NAME=VALUE from the local environment.
-func passEnv(list, own []string) ([]string, error) {
-	var out []string
-	for _, e := range list {
-		if strings.Contains(e, "=") {
-			out = append(out, e)
-			continue
-		}
-		found := false
-		for _, o := range own {
-			if name, _, _ := strings.Cut(o, "="); name == e {
-				out = append(out, o)
-				found = true
+// passEnv returns the variables of --env. A bare NAME in list gets its value from own, the local environment.
+func passEnv(list, own []string) (map[string]string, error) {
+	env := map[string]string{}
+	for _, entry := range list {
+		name, value, found := strings.Cut(entry, "=")
+		if !found {
+			for _, local := range own {
+				if rest, ok := strings.CutPrefix(local, name+"="); ok {
+					value, found = rest, true
+				}
 			}
 		}
-		if !found {
-			return nil, fmt.Errorf("--env %q: variable is not set; use NAME=VALUE", e)
-		}
-	}
-	for _, e := range out {
-		switch name, _, _ := strings.Cut(e, "="); {
+		switch {
+		case !found:
+			return nil, fmt.Errorf("--env %q: variable is not set; use NAME=VALUE", name)
 		case model.OverriddenEnv(name):
 			return nil, fmt.Errorf("--env %s: Hearth sets this variable; use another name", name)
-		case !utf8.ValidString(e):
+		case !utf8.ValidString(name + "=" + value):
 			return nil, fmt.Errorf("--env %q: name and value must be valid UTF-8", name)
 		}
+		env[name] = value
 	}
-	return out, nil
+	return env, nil
 }

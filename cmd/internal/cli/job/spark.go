@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
@@ -174,7 +175,9 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 	props := f.properties(cmd, s.Env, ps)
 	ps.add(addSecrets(props, f.secrets))
 	f.recurring.replace, _ = strconv.ParseBool(props[submit.ReplaceProperty]) // Request.Spec reports an error
-	f.checkRecurring(props["spark.app.name"], ps)
+	named := &jobspec.Request{Name: props["spark.app.name"], Replace: f.recurring.replace, Notify: f.recurring.notify}
+	ps.add(jobspec.CheckName(named, jobspec.AsFlag))
+	f.checkSchedule(named.GetName(), ps)
 	// A name from a properties file may be the default of many jobs.
 	setsName := func(conf string) bool { return strings.HasPrefix(conf, "spark.app.name=") }
 	f.recurring.named = f.name != "" || slices.ContainsFunc(f.conf, setsName)
@@ -248,10 +251,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 	}
 	env, err := passEnv(f.env, s.Env)
 	ps.add(err)
-	for _, entry := range env {
-		name, value, _ := strings.Cut(entry, "=")
-		req.Env[name] = value
-	}
+	maps.Copy(req.Env, env)
 	for _, warning := range unusedLocalConfig(s.Env, req) {
 		warnf(cmd, "%s", warning)
 	}

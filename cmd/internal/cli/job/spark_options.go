@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sizing"
@@ -49,7 +50,7 @@ func sparkOptions() []sparkOption {
 		{"driver-cores", "spark.driver.cores", "cores for the driver (default: 1)", plainOption},
 		{
 			"driver-memory", "spark.driver.memory",
-			"JVM heap of the driver (default: " + config.DefaultDriverMemory + ")", confOption,
+			"JVM heap of the driver (default: " + jobspec.DefaultDriverMemory + ")", confOption,
 		},
 		{"driver-java-options", "spark.driver.extraJavaOptions", "extra JVM options for the driver", confOption},
 		{

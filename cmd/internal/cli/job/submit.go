@@ -1,18 +1,17 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
@@ -121,7 +120,7 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 func (f *submitFlags) bind(cmd *cobra.Command) {
 	f.workFlags.bind(cmd, fmt.Sprintf(
 		"%d for each index of an array, no limit with --service or --supervise, otherwise 0",
-		config.DefaultArrayRetries))
+		jobspec.DefaultArrayRetries))
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
 	fs.StringVar(&f.deployMode, "deploy-mode", deployClient,
@@ -134,7 +133,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.IntVar(&f.cores, "cores", 1, "cores per process")
 	fs.IntVar(&f.maxCores, "max-cores", 0, "maximum total cores (default: the cluster's default_cores)")
 	fs.StringVar(&f.memory, "memory", "", fmt.Sprintf("memory per process (default: %s, or %s for a driver)",
-		config.DefaultSubmitMemory, config.DefaultDriverMemory))
+		jobspec.DefaultMemory, jobspec.DefaultDriverMemory))
 	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, enforceMemoryHelp)
 	f.placing = config.BindPlacementFlags(fs, "process")
 	fs.StringArrayVarP(&f.env, "env", "e", nil,
@@ -168,75 +167,91 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 func (f *submitFlags) spec(
 	ctx context.Context, fs *pflag.FlagSet, s cmdutil.Streams, argv []string,
 ) (model.JobSpec, error) {
-	if err := f.checkDeployMode(fs); err != nil {
-		return model.JobSpec{}, &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
-	}
 	var ps problems
 	f.check(&ps)
-	f.checkRecurring(f.name, &ps)
-	spec := model.JobSpec{
-		Name: cmp.Or(f.name, model.ProgramName(argv[0], "command")), User: client.UserName(),
-		ProcessSpec: f.process(s, argv, &ps),
-	}
-	f.setTimeLimits(fs, &spec.ProcessSpec, &ps)
-	f.setResources(fs, &spec, &ps)
-	if f.deployMode == deployCluster {
-		spec.Kind, spec.Supervise = model.KindDriver, f.supervise
-		artifacts, err := parseArtifacts(ctx, f.artifacts)
+	f.checkSchedule(f.name, &ps)
+	f.checkOwnFlags(&ps)
+	spec, err := jobspec.Build(f.request(fs, s, argv, &ps), jobspec.AsFlag)
+	ps.add(err)
+	ps.add(checkUTF8(spec.Command))
+	hintSecrets(s, spec.Command.Env, nil)
+
+	ps.add(f.local.addFlags(f.files))
+	if spec.IsDriver() {
+		spec.Artifacts, err = parseArtifacts(ctx, f.artifacts)
 		ps.add(err)
-		spec.Artifacts = append(artifacts, spec.Artifacts...)
-	} else {
-		f.setExecutors(fs, &spec, &ps)
 	}
-	ps.add(f.setRetries(fs, &spec))
+	spec.Artifacts = append(spec.Artifacts, f.local.artifacts...)
+	spec.User, spec.Files, spec.Python = client.UserName(), f.local.inline, f.python.spec()
 	if err := ps.usageError(spec.Validate); err != nil {
 		return model.JobSpec{}, err
 	}
 	return spec, nil
 }
 
-// checkDeployMode rejects the flags that belong to the other value of --deploy-mode.
-func (f *submitFlags) checkDeployMode(fs *pflag.FlagSet) error {
-	requireMode := func(mode string, names ...string) error {
-		names = slices.DeleteFunc(names, func(name string) bool { return !fs.Changed(name) })
-		if len(names) == 0 {
-			return nil
-		}
-		return fmt.Errorf("--%s: requires --deploy-mode %s", strings.Join(names, ", --"), mode)
+// checkOwnFlags checks the flags that have no field in a jobspec.Request.
+func (f *submitFlags) checkOwnFlags(ps *problems) {
+	if f.deployMode == deployClient && len(f.artifacts) > 0 {
+		ps.add(errors.New("--artifact: requires --deploy-mode cluster"))
 	}
-	switch f.deployMode {
-	case deployClient:
-		return requireMode(deployCluster, "supervise", "artifact")
-	case deployCluster:
-		return requireMode(deployClient,
-			"executors", "completions", "max-cores", "service", "private-dir", "min-executors", "prefer")
+	if f.deployMode == deployCluster && f.privateDir {
+		ps.add(errors.New("--private-dir: does not apply to a job in cluster mode; remove it"))
 	}
-	return fmt.Errorf("--deploy-mode %q: must be %s or %s", f.deployMode, deployClient, deployCluster)
+	if f.service && f.recurring.scheduled() {
+		ps.add(errors.New("--schedule does not apply to a service, which never finishes; remove it or --service"))
+	}
 }
 
-// process describes the command, with its environment and files.
-func (f *submitFlags) process(s cmdutil.Streams, argv []string, ps *problems) model.ProcessSpec {
-	env, err := passEnv(f.env, s.Env)
-	ps.add(err)
-	hintSecrets(s, env, nil)
-	secrets, err := model.ParseSecrets(f.secrets...)
-	ps.add(wrapFlag("--secret", err))
-	ps.add(f.local.addFlags(f.files))
-	dir, err := f.workingDir()
-	ps.add(err)
-	command := model.Command{Argv: argv, Env: env, Dir: dir}
-	ps.add(checkUTF8(command))
-	return model.ProcessSpec{
-		Command:       command,
-		Secrets:       secrets,
-		Files:         f.local.inline,
-		Artifacts:     f.local.artifacts,
-		Disconnect:    model.DisconnectPolicy(f.disconnect),
-		EnforceMemory: f.enforceMemory,
-		Python:        f.python.spec(),
-		Replace:       f.recurring.replace,
-		Notify:        f.recurring.notify,
+// request returns what a client of the HTTP API would send for the flags, without local files.
+func (f *submitFlags) request(fs *pflag.FlagSet, s cmdutil.Streams, argv []string, ps *problems) *jobspec.Request {
+	text := func(flag string) string {
+		if !fs.Changed(flag) {
+			return ""
+		}
+		value := fs.Lookup(flag).Value.String()
+		if value == "" { // probably an unset shell variable
+			ps.add(fmt.Errorf("--%s: must not be empty", flag))
+		}
+		return value
 	}
+	narrow := func(flag string, n int) int32 {
+		if n < math.MinInt32 || n > math.MaxInt32 {
+			ps.add(fmt.Errorf("--%s %d: is out of range", flag, n))
+			return 1
+		}
+		return int32(n)
+	}
+	count := func(flag string, n int) *int32 {
+		if !fs.Changed(flag) {
+			return nil
+		}
+		return new(narrow(flag, n))
+	}
+	in := &jobspec.Request{
+		Command: argv, Name: f.name, DeployMode: text("deploy-mode"), Service: f.service, Supervise: f.supervise,
+		Executors: count("executors", f.executors), MinExecutors: count("min-executors", f.minExecutors),
+		Completions: count("completions", f.completions), Retries: count("retries", f.retries),
+		Cores: count("cores", f.cores), MaxCores: count("max-cores", f.maxCores),
+		Memory: text("memory"), EnforceMemory: f.enforceMemory, Resources: map[string]int32{},
+		MaxRuntime: text("max-runtime"), KillGrace: text("kill-grace"), RetryDelay: text("retry-delay"),
+		Disconnect: f.disconnect, Replace: f.recurring.replace, Notify: f.recurring.notify,
+	}
+	var err error
+	in.Env, err = passEnv(f.env, s.Env)
+	ps.add(err)
+	in.Secrets, err = model.ParseSecrets(f.secrets...)
+	ps.add(wrapFlag("--secret", err))
+	in.Chdir, err = f.workingDir()
+	ps.add(err)
+
+	var place model.Placing
+	var resources map[string]int
+	ps.add(f.placing.Apply(&place, &resources))
+	in.Queue, in.Require, in.Prefer = place.Queue, place.Require, place.Prefer
+	for name, amount := range resources {
+		in.Resources[name] = narrow("resource", amount)
+	}
+	return in
 }
 
 // workingDir returns the working directory of the processes, or "" for a private one.
@@ -257,90 +272,4 @@ func (f *submitFlags) workingDir() (string, error) {
 		return "", fmt.Errorf("current directory: %w; pass --chdir DIR or --private-dir", err)
 	}
 	return dir, nil
-}
-
-func (f *submitFlags) setTimeLimits(fs *pflag.FlagSet, spec *model.ProcessSpec, ps *problems) {
-	spec.MaxRuntimeMs = f.maxRuntime.Milliseconds()
-	ps.add(checkRuntime(f.maxRuntime))
-	var err error
-	if fs.Changed("kill-grace") {
-		spec.KillGraceMs, err = config.KillGraceMs(f.killGrace)
-		ps.add(wrapFlag("--kill-grace", err))
-	}
-	if fs.Changed("retry-delay") {
-		spec.RetryDelayMs, err = config.RetryDelayMs(f.retryDelay)
-		ps.add(wrapFlag("--retry-delay", err))
-	}
-}
-
-// setResources sets the size of each process, and where it may run.
-func (f *submitFlags) setResources(fs *pflag.FlagSet, spec *model.JobSpec, ps *problems) {
-	if f.cores < 1 {
-		ps.add(fmt.Errorf("--cores %d: must be at least 1", f.cores))
-	}
-	memory := config.DefaultSubmitMemory
-	if fs.Changed("memory") {
-		memory = f.memory
-	} else if f.deployMode == deployCluster {
-		memory = config.DefaultDriverMemory
-	}
-	mib, err := parseMemory(memory)
-	ps.add(err)
-	spec.Profile = model.Profile{Cores: f.cores, MemoryMiB: mib}
-	place := model.Placing{MinExecutors: f.minExecutors}
-	ps.add(f.placing.Apply(&place, &spec.Profile.Resources))
-	place.Apply(spec)
-}
-
-// setExecutors makes spec a batch job or a service, and sets the number of its executors.
-func (f *submitFlags) setExecutors(fs *pflag.FlagSet, spec *model.JobSpec, ps *problems) {
-	if fs.Changed("max-cores") && f.maxCores < f.cores {
-		ps.add(fmt.Errorf("--max-cores %d: must be at least --cores (%d)", f.maxCores, f.cores))
-	}
-	if fs.Changed("executors") && f.executors < 1 {
-		ps.add(fmt.Errorf("--executors %d: must be at least 1", f.executors))
-	}
-	if fs.Changed("completions") && f.completions < 1 {
-		ps.add(fmt.Errorf("--completions %d: must be at least 1", f.completions))
-	}
-	validGang := f.minExecutors >= 1 && f.minExecutors <= model.MaxGang
-	if fs.Changed("min-executors") && !validGang {
-		ps.add(fmt.Errorf("--min-executors %d: must be between 1 and %d", f.minExecutors, model.MaxGang))
-	}
-	spec.CoresMax, spec.Executors = f.maxCores, cmp.Or(f.executors, f.completions, 1)
-	if f.service {
-		spec.Kind = model.KindService
-		if f.maxCores > 0 && !fs.Changed("executors") {
-			spec.Executors = model.TargetUnlimited
-		}
-	} else {
-		spec.Kind, spec.Completions = model.KindBatch, cmp.Or(f.completions, f.executors, 1)
-	}
-	if f.service && fs.Changed("completions") {
-		ps.add(errors.New("--completions does not apply to a service, which never finishes; remove it or --service"))
-	}
-	if f.service && f.recurring.scheduled() {
-		ps.add(errors.New("--schedule does not apply to a service, which never finishes; remove it or --service"))
-	}
-	if spec.Executors != model.TargetUnlimited && f.minExecutors > spec.Executors {
-		ps.add(fmt.Errorf("--min-executors %d: must not exceed --executors (%d)", f.minExecutors, spec.Executors))
-	}
-}
-
-// setRetries applies --retries, or its default, to a spec that has its kind.
-func (f *submitFlags) setRetries(fs *pflag.FlagSet, spec *model.JobSpec) error {
-	most := model.MaxFailuresKept - 1
-	if spec.Kind == model.KindBatch {
-		most = model.MaxRetries
-	}
-	switch given := fs.Changed("retries"); {
-	case given:
-		spec.LimitRetries(f.retries)
-	case spec.Completions > 1:
-		spec.Retries = config.DefaultArrayRetries
-	}
-	if f.retries < 0 || f.retries > most {
-		return fmt.Errorf("--retries %d: must be between 0 and %d", f.retries, most)
-	}
-	return nil
 }

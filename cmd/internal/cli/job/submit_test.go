@@ -41,11 +41,11 @@ func TestSubmit_Spec(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := model.JobSpec{
-		Name: "n", User: client.UserName(), Kind: model.KindBatch, CoresMax: 8, Executors: got.Executors,
+		Name: "n", Named: true, User: client.UserName(), Kind: model.KindBatch, CoresMax: 8, Executors: got.Executors,
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Completions: 5, Retries: 2,
 		ProcessSpec: model.ProcessSpec{
-			Command:      model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
+			Command:      model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"A=b", "MINE=1"}},
 			Files:        []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
 			MaxRuntimeMs: 1000, KillGraceMs: 30_000, EnforceMemory: true, Disconnect: model.DisconnectSingleton,
 		},
@@ -136,7 +136,7 @@ func TestSubmit_ClusterMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := model.JobSpec{
-		Name: "nightly", User: client.UserName(), Kind: model.KindDriver, Queue: "etl", Supervise: true,
+		Name: "nightly", Named: true, User: client.UserName(), Kind: model.KindDriver, Queue: "etl", Supervise: true,
 		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		ProcessSpec: model.ProcessSpec{
 			Command:   model.Command{Argv: []string{"./driver", "x"}, Env: []string{"A=b"}},
@@ -198,8 +198,9 @@ func TestRetries_CountFurtherTriesInEveryCommand(t *testing.T) {
 func TestSubmit_RejectsFlagsOfOtherMode(t *testing.T) {
 	for _, test := range []struct{ args, want string }{
 		{"--supervise", "--supervise: requires --deploy-mode cluster"},
-		{"--artifact x --supervise", "--supervise, --artifact: requires --deploy-mode cluster"},
-		{"--deploy-mode cluster --executors 2 --prefer a=b", "--executors, --prefer: requires --deploy-mode client"},
+		{"--artifact x --supervise", "--artifact: requires --deploy-mode cluster\n--supervise: requires --deploy-mode cluster"},
+		{"--deploy-mode cluster --executors 2", "--executors: does not apply to a job in cluster mode; remove it"},
+		{"--deploy-mode cluster --prefer a=b", "--prefer: does not apply to a job in cluster mode; remove it"},
 		{"--deploy-mode yarn", `--deploy-mode "yarn": must be client or cluster`},
 	} {
 		if _, err := specOf(t, nil, strings.Fields(test.args+" true")...); err == nil || err.Error() != test.want {

@@ -1,0 +1,27 @@
+package jobspec
+
+import (
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protojson"
+)
+
+func TestBuild_NamesTheFieldAndTheRule(t *testing.T) {
+	for _, tc := range []struct{ body, http, cli string }{
+		{`{"cores": 0}`, "cores 0: must be at least 1", "--cores 0: must be at least 1"},
+		{`{"min_executors": 2}`, "min_executors 2: must not exceed executors (1)", "--min-executors 2: must not exceed --executors (1)"},
+		{`{"max_cores": 0}`, "max_cores 0: must be at least cores (1)", "--max-cores 0: must be at least --cores (1)"},
+		{`{"supervise": true}`, "supervise: requires deploy_mode cluster", "--supervise: requires --deploy-mode cluster"},
+	} {
+		var in Request
+		if err := protojson.Unmarshal([]byte(tc.body), &in); err != nil {
+			t.Fatal(err)
+		}
+		for want, naming := range map[string]Naming{tc.http: AsField, tc.cli: AsFlag} {
+			if _, err := Build(&in, naming); fmt.Sprint(err) != want {
+				t.Errorf("%s: got %v, want %s", tc.body, err, want)
+			}
+		}
+	}
+}
