@@ -42,8 +42,8 @@ func (h *Handler) registerWrites() {
 func rejectBrowsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
-			plain(w, http.StatusForbidden,
-				"browsers may not post to the API: send the request without the headers Origin and Sec-Fetch-Site")
+			writeError(w, r, fmt.Errorf("%w: browsers may not post to the API: "+
+				"send the request without the headers Origin and Sec-Fetch-Site", model.ErrRejected))
 			return
 		}
 		r = r.Clone(r.Context())

@@ -60,11 +60,11 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		{"/v1/jobs", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
 		{"/v1/jobs", with(`"cores": 2, "max_cores": 1`), 400, "max_cores 1: must be at least cores"},
 		{"/v1/jobs", with(`"min_executors": 2`), 400, "must not exceed executors"},
-		{"/v1/jobs", with(`"memory": "lots"`), 400, `memory "lots": must be a size`},
+		{"/v1/jobs", with(`"memory": "lots"`), 400, `memory "lots": unknown unit`},
 		{"/v1/jobs", with(`"max_runtime": "5"`), 400, `max_runtime "5": must be a duration`},
 		{"/v1/jobs", with(`"service": true, "completions": 1`), 400, "completions: does not apply to a service"},
-		{"/v1/jobs", with(`"supervise": true`), 400, "supervise: does not apply to a batch job"},
-		{"/v1/jobs", with(`"service": true, "retries": -1`), 400, "retries -1: must not be negative"},
+		{"/v1/jobs", with(`"supervise": true`), 400, "supervise: requires deploy_mode cluster"},
+		{"/v1/jobs", with(`"service": true, "retries": -1`), 400, "retries -1: must be between 0 and"},
 		{"/v1/jobs", with(`"service": true, "retries": 64`), 400, "retries 64: must be between 0 and 63"},
 		{"/v1/jobs", with(`"max_failures": 2`), 400, `unknown field "max_failures"`},
 		{"/v1/jobs", with(`"deploy_mode": "local"`), 400, "must be client or cluster"},
@@ -89,9 +89,9 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		{"/v1/jobs", body(`{"spark": {"resource": "a"}}`), 400, "no master has an open Spark port"},
 		{"/v1/jobs/none/kill", body("{}"), 400, "no body"},
 		{"/v1/jobs/none/kill", body(""), 404, "none"},
-		{"/v1/jobs", with(`"replace": true`), 400, "set name"},
-		{"/v1/jobs", with(`"deploy_mode": "cluster", "replace": true`), 400, "set name"},
-		{"/v1/jobs", body(`{"spark": {"resource": "a"}, "replace": true}`), 400, "set name"},
+		{"/v1/jobs", with(`"replace": true`), 400, "replace needs name"},
+		{"/v1/jobs", with(`"deploy_mode": "cluster", "replace": true`), 400, "replace needs name"},
+		{"/v1/jobs", body(`{"spark": {"resource": "a"}, "replace": true}`), 400, "replace needs name"},
 		{"/v1/jobs/" + someApp + "/rerun", body(`{"env": {}}`), 400, `unknown field "env"`},
 		{"/v1/jobs/" + someApp + "/rerun", body(`{"id": "other"}`), 400, "belongs in the path"},
 		{"/v1/jobs/" + someApp + "/rerun", header("Origin", "http://example.com"), 403, "browsers"},
@@ -110,9 +110,21 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		k := &fakeActions{}
 		h := handlerOf(newFake(), func(c *Config) { c.Gate, c.Actions = tokenGate{}, k })
 		w := request(h, http.MethodPost, tc.path, bearer("right"), tc.change)
-		if w.Code != tc.code || !strings.Contains(w.Body.String(), tc.text) || k.calls != nil {
+		var got api.ErrorView
+		wantCode := map[int]api.ErrorCode{400: "invalid", 401: "unauthenticated", 403: "rejected", 404: "not_found", 413: "too_large"}[tc.code]
+		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got.Error.Code != wantCode {
+			t.Errorf("got %s (%v), want the code %s", w.Body, err, wantCode)
+		}
+		if w.Code != tc.code || !strings.Contains(got.Error.Message, tc.text) || k.calls != nil {
 			t.Errorf("got %d %q and calls %v; want %d %q and none", w.Code, w.Body, k.calls, tc.code, tc.text)
 		}
+	}
+}
+
+func TestSubmit_DriverTakesChdirAsInTheCLI(t *testing.T) {
+	spec, _, err := specOf(&apiv1.SubmitRequest{Command: []string{"true"}, DeployMode: "cluster", Chdir: "/srv"}, api.ClusterView{}, nil)
+	if err != nil || spec.Command.Dir != "/srv" {
+		t.Errorf("got %q, %v; want /srv", spec.Command.Dir, err)
 	}
 }
 

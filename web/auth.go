@@ -85,7 +85,7 @@ func (h *Handler) admit(next http.Handler) http.Handler {
 			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: body})
 			return
 		}
-		plainError(w, err)
+		writeError(w, r, err)
 	})
 }
 

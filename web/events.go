@@ -15,7 +15,7 @@ import (
 func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	release, err := h.viewers.Take(limit.UserFrom(r.Context()), 1)
 	if err != nil {
-		plainError(w, err)
+		writeError(w, r, err)
 		return
 	}
 	defer release()

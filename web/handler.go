@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -230,14 +231,14 @@ func (h *Handler) limitedTaking(slots *limit.Pool, n int, f handlerFunc) http.Ha
 	})
 }
 
-// fail writes an error as HTML for browsers and as plain text otherwise.
+// fail writes an error as HTML for browsers and otherwise as writeError does.
 func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 	code := statusOf(err)
 	if code == http.StatusInternalServerError {
 		h.cfg.Logger.Warn("HTTP request failed", "path", r.URL.Path, "err", err)
 	}
 	if !wantsPage(r) || code == http.StatusTooManyRequests { // a refusal must cost less than a page
-		plainError(w, err)
+		writeError(w, r, err)
 		return
 	}
 	body := errorBody{Code: code, Text: err.Error()}
@@ -255,34 +256,38 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 func statusOf(err error) int {
-	switch {
-	case errors.Is(err, model.ErrUnauthenticated): // a corrupt token is also ErrInvalid
+	switch api.CodeOf(err) {
+	case api.CodeUnauthenticated:
 		return http.StatusUnauthorized
-	case errors.Is(err, model.ErrNotFound):
+	case api.CodeNotFound, api.CodeUnknownJob:
 		return http.StatusNotFound
-	case errors.Is(err, model.ErrInvalid):
+	case api.CodeInvalid:
 		return http.StatusBadRequest
-	case errors.Is(err, model.ErrTooLarge):
+	case api.CodeTooLarge:
 		return http.StatusRequestEntityTooLarge
-	case errors.Is(err, model.ErrEnded), errors.Is(err, model.ErrConflict):
+	case api.CodeConflict:
 		return http.StatusConflict
-	case errors.Is(err, model.ErrRejected):
+	case api.CodeRejected:
 		return http.StatusForbidden
-	case errors.Is(err, model.ErrOverloaded) && !errors.Is(err, model.ErrOutcomeUnknown):
+	case api.CodeOverloaded:
 		return http.StatusTooManyRequests
-	case errors.Is(err, model.ErrUnavailable), errors.Is(err, context.DeadlineExceeded),
-		errors.Is(err, context.Canceled),
-		errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrNotLeader),
-		errors.Is(err, model.ErrOutcomeUnknown), errors.Is(err, model.ErrRequestExpired):
+	case api.CodeUnavailable, api.CodeOutcomeUnknown, api.CodeTimeout, api.CodeCanceled:
 		return http.StatusServiceUnavailable
+	default:
+		return http.StatusInternalServerError
 	}
-	return http.StatusInternalServerError
 }
 
-// plainError responds with err as plain text.
-func plainError(w http.ResponseWriter, err error) {
+// writeError responds with err: as JSON in the HTTP API, and otherwise as plain text.
+func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	limit.SetRetryAfter(w.Header(), err)
-	plain(w, statusOf(err), err.Error())
+	if !strings.HasPrefix(r.URL.Path, "/v1/") {
+		plain(w, statusOf(err), err.Error())
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(statusOf(err))
+	_ = api.WriteError(w, api.CodeOf(err), err.Error()) // the client has gone
 }
 
 func plain(w http.ResponseWriter, code int, text string) {

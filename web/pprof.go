@@ -47,7 +47,7 @@ func (h *Handler) registerProfiles() {
 	route := func(pattern string, next http.Handler) {
 		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if err := h.cfg.Profiles.Admit(r, h.tokenOf(r)); err != nil {
-				plainError(w, err)
+				writeError(w, r, err)
 				return
 			}
 			_ = limit.AdmitHTTP(r.Context(), limit.Operator) // never fails
@@ -65,7 +65,7 @@ func (h *Handler) registerProfiles() {
 func (h *Handler) workerProfile(w http.ResponseWriter, r *http.Request) {
 	resp, err := h.cfg.Profiles.fetch(r)
 	if err != nil {
-		plainError(w, err)
+		writeError(w, r, err)
 		return
 	}
 	defer resp.Body.Close()

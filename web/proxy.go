@@ -148,7 +148,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 		if errors.Is(err, model.ErrUnauthenticated) {
 			err = fmt.Errorf("%w (in a browser, log in to the master's web UI first)", err)
 		}
-		plainError(w, err)
+		writeError(w, r, err)
 		return
 	}
 	h.limited(h.proxied, func(w http.ResponseWriter, r *http.Request) error {
@@ -167,7 +167,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 			return nil
 		}
 		if err != nil {
-			plainError(w, err)
+			writeError(w, r, err)
 			return nil
 		}
 		ctx, cancel := context.WithTimeoutCause(r.Context(), proxyTimeout, errProxyTimeout)
@@ -201,7 +201,7 @@ func (h *Handler) redirectToApplication(w http.ResponseWriter, r *http.Request) 
 	given := r.PathValue("id")
 	app, err := h.proxiedApp(readerOf(r), given)
 	if err != nil {
-		plainError(w, err)
+		writeError(w, r, err)
 		return true
 	}
 	if string(app) == given {

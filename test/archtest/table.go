@@ -62,6 +62,7 @@ func HearthRules() Rules {
 		Module: ModulePath,
 		Layers: layers(),
 		Pairs: append(workDirPairs(), []Pair{
+			{"api", "internal/safetext", "an error may quote a user"},
 			{"api", "model", "views show domain types"},
 			{"api", "spark/driverstate", "views show the states that Standalone has for a driver"},
 			{"spark/driverstate", "model", "the states derive from the job's record"},
@@ -151,6 +152,8 @@ func workDirPairs() []Pair {
 func layers() map[string]Layer {
 	return map[string]Layer{
 		"api":                        {0, "requests and views for users"},
+		"api/jobspec":                {2, "turns a request into a job's spec"},
+		"api/logsearch":              {1, "searches the logs of a job"},
 		"api/attention":              {1, "finds what is wrong in views"},
 		"client":                     {3, "calls a cluster through rpc"},
 		"cmd/commandtree":            {7, "exports the command tree to deploy/dist"},

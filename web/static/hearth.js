@@ -152,7 +152,7 @@
     try {
       response = await fetch(stream.dataset.tail + "?offset=-" + bytes + "&limit=" + bytes,
         { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
-      text = await response.text();
+      text = response.ok ? await response.text() : (await response.json()).error.message;
     } catch (e) {
       return "Cannot read the log: the master is unreachable.";
     }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,8 +14,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/job"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
-	"github.com/hearthd/hearth/internal/safetext"
-	"github.com/hearthd/hearth/model"
 )
 
 // Main runs a command line and returns the exit code. The first SIGINT or SIGTERM cancels the
@@ -52,21 +49,8 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 	if err == nil {
 		return cmdutil.ExitOK
 	}
-	code := cmdutil.ExitCode(err)
-	var coded *cmdutil.ExitError
-	if !errors.As(err, &coded) || coded.Err != nil {
-		err = cmdutil.ExplainRole(cmd, err)
-		for line := range strings.SplitSeq(strings.TrimRight(err.Error(), "\n"), "\n") {
-			_, _ = fmt.Fprintln(s.Err, "hearth: "+safetext.Lines(line))
-		}
-		responded := errors.Is(err, model.ErrOverloaded)
-		if !responded && errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
-			_, _ = fmt.Fprintln(s.Err, "hearth: no response from any master; "+
-				"check that they are running and reachable. "+
-				"To choose another cluster, run `hearth cluster use NAME`, or add --cluster or --masters")
-		}
-	}
-	return code
+	cmdutil.PrintError(cmd, s.Err, err)
+	return cmdutil.ExitCode(err)
 }
 
 // unknownSubcommand returns an error if cmd was given a subcommand that it lacks. With --help, cobra

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 )
@@ -74,7 +75,7 @@ func ExitCode(err error) int {
 		return ExitUsage
 	case errors.Is(err, context.Canceled):
 		return ExitKilled // interrupted
-	case namesUnknownWork(err):
+	case api.CodeOf(err) == api.CodeUnknownJob:
 		return ExitUnknownJob
 	case errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrUnavailable):
 		return ExitNoLeader
@@ -88,13 +89,4 @@ func ExitCode(err error) int {
 		return ExitTimeout
 	}
 	return ExitFailed
-}
-
-// namesUnknownWork reports whether a request was rejected because its job is unknown.
-func namesUnknownWork(err error) bool {
-	var rejected *model.RejectedError
-	if !errors.As(err, &rejected) {
-		return false
-	}
-	return rejected.Reason == model.RejectUnknownJob
 }
