@@ -10,6 +10,8 @@ import (
 type StartConnectServerRequest struct {
 	// Restart replaces an existing server, whose sessions are lost. Other properties replace only an unused one.
 	Restart bool
+	// OwnSessions is the number of open sessions with which a server still counts as unused.
+	OwnSessions int32
 	// ResetProperties removes the caller's saved properties before Properties are added.
 	ResetProperties bool
 	// Unset is like ResetProperties for the properties with these names.

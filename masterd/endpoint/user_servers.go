@@ -75,7 +75,7 @@ func (s *UserServerService) StartConnectServer(
 	}
 	restart := req.Restart
 	if !restart {
-		restart, err = s.mustReplace(ctx, saved, props)
+		restart, err = s.mustReplace(ctx, saved, props, int(req.OwnSessions))
 		if err != nil {
 			return api.SubmitJobResponse{}, err
 		}
@@ -111,7 +111,7 @@ func (s *UserServerService) specWithoutEmptyValues(user string, props map[string
 // mustReplace reports whether a user's server, if there is one, has other properties than wanted. saved may be nil.
 // The error wraps model.ErrConflict if replacing the server would disturb another notebook.
 func (s *UserServerService) mustReplace(
-	ctx context.Context, saved *model.UserServer, wanted map[string]string,
+	ctx context.Context, saved *model.UserServer, wanted map[string]string, ownSessions int,
 ) (bool, error) {
 	if saved == nil {
 		return len(wanted) > 0, nil // a concurrent request may be starting a server without them
@@ -124,7 +124,7 @@ func (s *UserServerService) mustReplace(
 	starting := exists && !ready && !d.Queued() && !d.Killing
 	var use string
 	switch {
-	case sessions > 0:
+	case sessions > max(ownSessions, 0):
 		use = "has " + model.Plural(sessions, "open session")
 	case starting && len(saved.Properties) > 0: // one without properties may only be warming up
 		use = "is starting for an earlier request"

@@ -1,3 +1,4 @@
+import pickle
 import re
 import select
 import subprocess
@@ -23,18 +24,18 @@ def children(monkeypatch):
     return started
 
 
-def test_submit_passes_its_arguments_and_shows_warnings(script, capsys):
+def test_submit_passes_its_arguments_and_shows_warnings(script, caplog):
     job = hearth_spark.submit(
         script, ["--wait", "a b", 3], name="-etl", env={"A": "1,2"}, conf={"spark.a": True}, flags=["--num-executors=2"]
     )
-    assert "warning: --num-executors" in capsys.readouterr().err
+    assert [record.levelname for record in caplog.records if "--num-executors" in record.message] == ["WARNING"]
     submission = _cli.call("job show", "--submission", job.id)
     assert submission["command"][-3:] == ["--wait", "a b", "3"]
     assert submission["spark_properties"]["spark.a"] == "true"
     assert "A=1,2" in submission["env"]
     assert hearth_spark.get_job("-etl") == job
-    assert job.state == "WAITING"
-    assert re.fullmatch(r"http://\w+\.localhost:\d+/jobs/" + job.id, job.url)
+    assert job.state() == "WAITING"
+    assert re.fullmatch(r"http://\w+\.localhost:\d+/jobs/" + job.id, job.url())
     job.kill()
 
 
@@ -63,8 +64,9 @@ def test_none_sets_nothing_and_an_empty_value_clears(script, monkeypatch):
 def test_errors_name_the_problem(script):
     with pytest.raises(hearth_spark.HearthError, match="name that you gave for PASSWORD"):
         hearth_spark.submit(script, secrets={"PASSWORD": "no-such-secret"})
-    with pytest.raises(hearth_spark.HearthError, match=r"(?s)missing\.py.*missing\.jar"):
+    with pytest.raises(hearth_spark.HearthError, match=r"(?s)missing\.py.*missing\.jar") as raised:
         hearth_spark.submit("missing.py", flags=["--jars=missing.jar"])
+    assert raised.value.code == "invalid"
     with pytest.raises(TypeError, match="lists"):
         hearth_spark.submit(script, "2026-12-31")
     with pytest.raises(hearth_spark.JobNotFoundError, match="nightly"):
@@ -97,8 +99,24 @@ def test_logs_never_splice_lines(shell_job, tmp_path):
 
 @pytest.mark.parametrize("code", [1, 124, 125])
 def test_wait_does_not_mistake_the_exit_code_of_a_job_for_its_own(shell_job, code):
-    with pytest.raises(hearth_spark.JobFailedError, match=f"FAILED: .*{code}"):
-        shell_job(f"exit {code}").wait()
+    job = shell_job(f"exit {code}")
+    with pytest.raises(hearth_spark.JobFailedError, match=f"FAILED: .*{code}") as raised:
+        job.wait()
+    error = pickle.loads(pickle.dumps(raised.value))
+    assert (error.job, error.exit_code) == (job, code)
+
+
+@pytest.mark.parametrize(
+    ("setup", "want"),
+    [
+        ("pass", "hearth: waiting\n"),
+        ("logging.basicConfig()", "INFO:hearth_spark:waiting\n"),
+        ("logging.getLogger('hearth_spark').setLevel('WARNING')", ""),
+    ],
+)
+def test_progress_is_printed_once_unless_it_is_turned_off(setup, want):
+    script = f"import logging; {setup}; from hearth_spark._log import log; log.info('waiting')"
+    assert subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stderr == want
 
 
 def test_giving_up_leaves_the_job_and_no_child(shell_job, children):
@@ -109,7 +127,7 @@ def test_giving_up_leaves_the_job_and_no_child(shell_job, children):
     with pytest.raises(KeyboardInterrupt), _cli.started("wait", [job.id], subprocess.PIPE, subprocess.PIPE):
         raise KeyboardInterrupt
     assert all(child.returncode is not None for child in children)
-    assert job.state == "RUNNING"
+    assert job.state() == "RUNNING"
 
     job.kill()
     job.kill()
@@ -129,5 +147,5 @@ with _cli.started("logs", ["--follow", "{job.id}"], stdout=1, stderr=2):
         # The job prints nothing, so the pipe becomes readable only when the command has exited.
         assert select.select([python.stdout], [], [], 30)[0]
     assert python.returncode < 0
-    assert job.state in ("WAITING", "RUNNING")
+    assert job.state() in ("WAITING", "RUNNING")
     job.kill()

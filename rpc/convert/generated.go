@@ -2218,6 +2218,7 @@ func StartConnectServerRequestFromProto(source *v1.StartConnectServerRequest) ap
 	var apiStartConnectServerRequest api.StartConnectServerRequest
 	if source != nil {
 		apiStartConnectServerRequest.Restart = (*source).Restart
+		apiStartConnectServerRequest.OwnSessions = (*source).OwnSessions
 		apiStartConnectServerRequest.ResetProperties = (*source).ResetProperties
 		apiStartConnectServerRequest.Unset = (*source).Unset
 		apiStartConnectServerRequest.Properties = (*source).Properties
@@ -2231,6 +2232,7 @@ func StartConnectServerRequestToProto(source api.StartConnectServerRequest) *v1.
 	clusterv1StartConnectServerRequest.ResetProperties = source.ResetProperties
 	clusterv1StartConnectServerRequest.Properties = source.Properties
 	clusterv1StartConnectServerRequest.Unset = source.Unset
+	clusterv1StartConnectServerRequest.OwnSessions = source.OwnSessions
 	return &clusterv1StartConnectServerRequest
 }
 

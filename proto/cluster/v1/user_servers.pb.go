@@ -32,7 +32,9 @@ type StartConnectServerRequest struct {
 	// Spark properties to save, up to 16 KiB in all. An empty value removes one, and clears a default list too.
 	Properties map[string]string `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Names of saved properties to remove first.
-	Unset         []string `protobuf:"bytes,4,rep,name=unset,proto3" json:"unset,omitempty"`
+	Unset []string `protobuf:"bytes,4,rep,name=unset,proto3" json:"unset,omitempty"`
+	// The number of open sessions with which a server still counts as unused.
+	OwnSessions   int32 `protobuf:"varint,5,opt,name=own_sessions,json=ownSessions,proto3" json:"own_sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -93,6 +95,13 @@ func (x *StartConnectServerRequest) GetUnset() []string {
 		return x.Unset
 	}
 	return nil
+}
+
+func (x *StartConnectServerRequest) GetOwnSessions() int32 {
+	if x != nil {
+		return x.OwnSessions
+	}
+	return 0
 }
 
 type ConnectServersView struct {
@@ -373,14 +382,15 @@ var File_cluster_v1_user_servers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\n" +
-	"\x1dcluster/v1/user_servers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x93\x02\n" +
+	"\x1dcluster/v1/user_servers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xb6\x02\n" +
 	"\x19StartConnectServerRequest\x12\x18\n" +
 	"\arestart\x18\x01 \x01(\bR\arestart\x12)\n" +
 	"\x10reset_properties\x18\x02 \x01(\bR\x0fresetProperties\x12\\\n" +
 	"\n" +
 	"properties\x18\x03 \x03(\v2<.hearth.cluster.v1.StartConnectServerRequest.PropertiesEntryR\n" +
 	"properties\x12\x14\n" +
-	"\x05unset\x18\x04 \x03(\tR\x05unset\x1a=\n" +
+	"\x05unset\x18\x04 \x03(\tR\x05unset\x12!\n" +
+	"\fown_sessions\x18\x05 \x01(\x05R\vownSessions\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +

@@ -1,7 +1,8 @@
 """Run Spark notebooks and jobs on a Hearth cluster.
 
-The package runs the `hearth` command of its wheel, whose progress and warnings go to `sys.stderr`. A program uses the
-cluster that `hearth cluster current` prints at its first call, and stays there if you switch clusters meanwhile.
+The package runs the `hearth` command of its wheel. Progress and warnings go to the logger `hearth_spark`, which prints
+to stderr until your program configures logging. A program uses the cluster that `hearth cluster current` prints at its
+first call, and stays there if you switch clusters meanwhile.
 
 Example:
     ```python

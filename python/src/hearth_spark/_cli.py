@@ -3,9 +3,7 @@
 import functools
 import json
 import os
-import re
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -13,15 +11,14 @@ from importlib import metadata
 from pathlib import Path
 from typing import IO, Any
 
-from ._errors import HearthError, JobNotFoundError, ServerInUseError
+from ._errors import HearthError, JobNotFoundError
+from ._log import log
 
 StrPath = str | os.PathLike[str]
 
-# By exit code; see docs/reference/cli.md.
-ERRORS: dict[int, type[Exception]] = {5: ServerInUseError, 124: TimeoutError, 125: JobNotFoundError}
 PREFIX = "hearth: "
-# connect() can often resolve this error, so only the exception reports it.
-IN_USE = re.compile(r"your Spark Connect server \S+ [^,]*, and differs in[^;]*")
+WARNING_PREFIX = PREFIX + "warning: "
+ERROR_PREFIX = '{"error":'
 STOP_SECONDS = 5
 
 
@@ -111,27 +108,38 @@ def started(
 
 
 def call(command: str, *args: str, env: Mapping[str, str] | None = None) -> Any:
-    """Returns the JSON output of a command, and copies its messages to sys.stderr, which a notebook shows.
+    """Returns the JSON output of a command, and logs its messages.
 
     A command with output has succeeded, because the exit code of `hearth wait` is that of the job.
     """
     argv = ["--output=json", *args]
     with tempfile.TemporaryFile() as stdout, started(command, argv, stdout, subprocess.PIPE, env) as process:
         assert process.stderr
-        messages = []
+        last_line = ""
         for line in process.stderr:
-            messages.append(line)
-            if not IN_USE.search(line):
-                print(line, end="", file=sys.stderr, flush=True)
+            last_line = line.rstrip("\n")
+            if line.startswith(WARNING_PREFIX):
+                log.warning("%s", last_line.removeprefix(WARNING_PREFIX))
+            elif not line.startswith(ERROR_PREFIX):
+                log.info("%s", last_line.removeprefix(PREFIX))
         exit_code = process.wait()
         stdout.seek(0)
         output = stdout.read()
     if not output:
-        raise error(exit_code, messages)
+        raise error(exit_code, last_line)
     return json.loads(output)
 
 
-def error(exit_code: int, messages: list[str]) -> Exception:
-    """Returns the exception for a command that has failed."""
-    message = "".join(line.removeprefix(PREFIX) for line in messages).strip()
-    return ERRORS.get(exit_code, HearthError)(message or f"hearth has exited with code {exit_code}")
+def error(exit_code: int, last_line: str) -> Exception:
+    """Returns the exception for a command that has failed, given the last line of its stderr."""
+    if last_line.startswith(ERROR_PREFIX):
+        details = json.loads(last_line)["error"]
+        code, message = details["code"], details["message"]
+    else:  # `hearth logs` has no JSON output
+        code = {3: "unavailable", 4: "rejected", 125: "unknown_job"}.get(exit_code, "failed")
+        message = last_line.removeprefix(PREFIX).strip() or f"hearth has exited with code {exit_code}"
+    if code == "timeout":
+        return TimeoutError(message)
+    if code == "unknown_job":
+        return JobNotFoundError(message, code)
+    return HearthError(message, code)

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import functools
 import inspect
 import shlex
 import sys
@@ -14,6 +15,7 @@ from . import _cli
 from ._cli import StrPath
 from ._cluster import Cluster, choose, pin
 from ._errors import HearthError, ServerInUseError
+from ._log import log
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
@@ -87,7 +89,7 @@ def connect(
     session = _open(chosen, _start_server(chosen, "restart" if restart else "start", flags))
     # A server that is given a version loses the libraries of its hosts, so first see whether it needs one.
     if python is None and session.has_other_python():
-        print(f"hearth: the server has another Python version; asking for {OWN_PYTHON}", file=sys.stderr)
+        log.info("the server has another Python version; asking for %s", OWN_PYTHON)
         session = _open(chosen, _start_server(chosen, "start", _cli.flags(python=OWN_PYTHON)))
     if requirements:
         _warn_about_edits(Path(requirements).expanduser().resolve())
@@ -123,17 +125,20 @@ def _saved_conf(cluster: Cluster) -> list[str]:
 
 
 def _start_server(cluster: Cluster, command: str, flags: list[str]) -> Any:
-    global _current
+    start = functools.partial(cluster.call, "spark connect " + command, "--wait", *flags)
     try:
-        return cluster.call("spark connect " + command, "--wait", *flags)
-    except ServerInUseError as error:
-        if _current is None or _current.cluster != cluster or "has 1 open session" not in str(error):
-            problem = _cli.IN_USE.search(str(error))
-            advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
-            raise ServerInUseError(f"{problem[0] if problem else error}. {advice}") from None
-    _current.close()  # it may be the only session
-    _current = None
-    return _start_server(cluster, command, flags)
+        return start()
+    except HearthError as error:
+        if error.code != "conflict":
+            raise
+    has_session = _current is not None and _current.cluster == cluster and _current.works()
+    try:
+        return start(f"--own-sessions={int(has_session)}")
+    except HearthError as error:
+        if error.code != "conflict":
+            raise
+        advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
+        raise ServerInUseError(f"{error}. {advice}", error.code) from None
 
 
 def _open(cluster: Cluster, server: Any) -> Session:

@@ -13,7 +13,7 @@ from ._errors import JobFailedError
 class Job:
     """A job on the cluster, from `submit` or `get_job`. It keeps running when your program exits.
 
-    Every property and method asks the cluster that the job is on, and raises `HearthError` if that fails.
+    Every method asks the cluster that the job is on, and raises `HearthError` if that fails.
 
     Attributes:
         id: The job's ID, such as `driver-20261130061500-0003`.
@@ -30,14 +30,12 @@ class Job:
     id: str
     _cluster: Cluster = field(default_factory=choose, kw_only=True, repr=False)
 
-    @property
     def state(self) -> str:
-        """`WAITING` or `RUNNING`, and then `FINISHED`, `FAILED`, `KILLED` or `UNKNOWN`."""
+        """Returns `WAITING` or `RUNNING`, and then `FINISHED`, `FAILED`, `KILLED` or `UNKNOWN`."""
         return str(self.info()["state"])
 
-    @property
     def url(self) -> str:
-        """The job's page in the web UI, or an empty string if the web UI is off."""
+        """Returns the job's page in the web UI, or an empty string if the web UI is off."""
         return str(self._cluster.call("job show", "--url", "--", self.id)["url"])
 
     def info(self) -> dict[str, Any]:
@@ -57,7 +55,7 @@ class Job:
         limit = None if timeout is None else f"{max(timeout, 1):.3f}s"
         job = self._cluster.call("wait", *_cli.flags(timeout=limit), "--", self.id)
         if job["state"] != "FINISHED":
-            raise JobFailedError(f"job {self.id} {job['state']}: {job['reason']}")
+            raise JobFailedError(f"job {self.id} {job['state']}: {job['reason']}", self, job["exit_code"])
 
     def logs(self, *, follow: bool = False) -> Generator[str, None, None]:
         """Reads the driver's stdout and stderr from their beginning.
@@ -80,7 +78,7 @@ class Job:
                     last_message = line
                 yield line.removesuffix("\n")
             if process.wait() != 0:
-                raise _cli.error(process.returncode, [last_message])
+                raise _cli.error(process.returncode, last_message)
 
     def kill(self) -> None:
         """Kills the job, and waits until its processes have exited. It does nothing if the job has already ended."""

@@ -104,7 +104,7 @@ class HearthSparkOperator(BaseOperator):
             if self._killed:  # the job may have been accepted since, even if the signal has stopped the command
                 self.on_kill()
         try:
-            self.log.info("The job's page is %s", job.url)
+            self.log.info("The job's page is %s", job.url())
             for line in job.logs(follow=True):
                 self.log.info("%s", line)
         except HearthError as error:  # the job may still succeed
@@ -125,7 +125,7 @@ class HearthSparkOperator(BaseOperator):
             return None
         try:
             job = get_job(_job_name(instance), cluster=self.cluster)
-            if job.state not in ("WAITING", "RUNNING", "FINISHED"):
+            if job.state() not in ("WAITING", "RUNNING", "FINISHED"):
                 return None
             submission = job._cluster.call("job show", "--submission", job.id)
         except JobNotFoundError:

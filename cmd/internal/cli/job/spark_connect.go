@@ -178,6 +178,8 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
 	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
 	fs.StringArrayVar(&req.Unset, "unset", nil, "remove this saved `PROPERTY`, so its default applies (repeatable)")
+	fs.Int32Var(&req.OwnSessions, "own-sessions", 0, "number of open sessions that the caller is willing to lose")
+	fs.Lookup("own-sessions").Hidden = true // only the Python package has a session of its own
 	var python pythonFlags
 	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
 	shared := []string{
