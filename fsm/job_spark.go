@@ -12,6 +12,29 @@ import (
 // its SparkContext even if it has failed. The application therefore stays active, without executors,
 // until the driver's exit ends it in endAppsOf.
 
+// Reasons of executors that a driver no longer needs. The worker repeats the reason of a kill in its report.
+const (
+	reasonReleased       = "released by the driver"
+	reasonContextStopped = "the SparkContext was stopped"
+)
+
+// Released reports whether an executor of a is being stopped, or was stopped, only because it is no longer needed:
+// its driver has given it back, or the job has finished. The state records that as a kill. The result depends on the
+// wording of reasons, so use it only for display.
+func Released(a *model.Job, e *model.Executor) bool {
+	stopping := e.State == model.ExecutorKilling && e.Cause == model.CauseNone
+	stopped := e.State.Terminal() && e.Cause == model.CauseKill
+	killed := stopping || stopped
+	if !killed || a.IsDriver() {
+		return false
+	}
+	if e.Reason == reasonReleased || e.Reason == reasonContextStopped {
+		return true
+	}
+	outlastsJob := stopping || e.EndedWall >= a.EndedWall
+	return a.State == model.JobFinished && outlastsJob
+}
+
 // sparkDriverOf returns the cluster-mode Spark driver of a Spark application, if it has one.
 func (t *tx) sparkDriverOf(spec *model.JobSpec) (*model.Job, bool) {
 	if spec.Spark == nil || spec.Driver == "" {
@@ -32,6 +55,9 @@ func (t *tx) stopContext(a *model.Job, reason string) {
 	app.Reason = model.TrimReason(fmt.Sprintf("%s; waiting for driver %s to exit", reason, app.Spec.Driver))
 }
 
+// appFailed precedes the reason of an application in that of its cluster-mode job, which users know by another ID.
+const appFailed = "the application failed: "
+
 // failApp fails an application for a reason that the cluster has found. If a Spark driver decides its
 // outcome, that driver's attempt fails instead: a program could ignore the error and exit with 0.
 func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
@@ -41,7 +67,7 @@ func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
 		return
 	}
 	t.stopContext(a, reason)
-	if e, ok := t.killProcess(d.Ref(), fmt.Sprintf("application %s failed: %s", a.ID, reason)); ok {
+	if e, ok := t.killProcess(d.Ref(), appFailed+reason); ok {
 		e.Cause = model.CauseApp
 	}
 }

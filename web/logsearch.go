@@ -158,11 +158,11 @@ func (h *Handler) processesToSearch(
 		return logsearch.Part{ID: v.ID, Recorded: v.Executors, Evicted: max(0, executorsEver(v)-len(v.Executors))}
 	}
 	parts := []logsearch.Part{executorsOf(job)}
-	if d := job.ClusterDriver; d != nil {
-		parts[0] = logsearch.Part{ID: job.ID, Recorded: d.Attempts, Evicted: d.EvictedAttempts}
-		omittedApps = len(d.Apps)
+	if job.Driver != nil {
+		parts[0] = logsearch.Part{ID: job.ID, Recorded: job.Attempts, Evicted: job.EvictedAttempts}
+		omittedApps = len(job.Apps)
 		// The view of the whole job does not say how many executors each application has had.
-		for _, id := range d.Apps[max(0, len(d.Apps)-maxSearchApps):] {
+		for _, id := range job.Apps[max(0, len(job.Apps)-maxSearchApps):] {
 			if app, err := h.cfg.Source.AppRecord(who, id); err == nil && who.Sees(app.Ownership()) {
 				parts = append(parts, executorsOf(app))
 				omittedApps--

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/hearthd/hearth/api"
@@ -15,14 +16,13 @@ import (
 // ends the applications with their driver's attempt, so a job is active exactly as long as its driver.
 // model.Kind.MergedInto says which applications merge.
 
-// mergedView describes the job that d leads, without its executors. driver is the view of d. Of the
-// terminated applications it visits only driver.Apps, so the footprint in a list leaves out the older ones until
+// mergedView describes the job that d leads, without its executors. view is the driverView of d. Of the
+// terminated applications it visits only view.Apps, so the footprint in a list leaves out the older ones until
 // addAppTotals adds them.
-func (vs *Views) mergedView(v *fsm.View, d *model.Job, driver api.DriverView, who api.Reader) api.JobView {
-	view := vs.driverJobView(v, d, driver, who)
-	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, driver.Apps))
+func (vs *Views) mergedView(v *fsm.View, d *model.Job, view api.JobView, who api.Reader) api.JobView {
+	view.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, view.Apps))
 	active := activeApps(v, d.ID)
-	if latest := latestApp(v, active, driver.Apps); latest != nil { // a driver that is Replacing has none
+	if latest := latestApp(v, active, view.Apps); latest != nil { // a driver that is Replacing has none
 		view.Reason = explain.NameWorkers(v, jobReason(v, d, latest))
 		addLatestApp(&view, vs.appView(v, latest, who))
 	}
@@ -97,13 +97,13 @@ func jobFootprint(v *fsm.View, driver model.Footprint, apps []model.JobID) model
 // addAppTotals completes the view of a terminated job in cluster mode with the usage of all its applications. It does
 // nothing for other jobs.
 func addAppTotals(v *fsm.View, job *api.JobView) {
-	driver := job.ClusterDriver
-	if driver == nil || !job.Terminal {
+	if job.Driver == nil || !job.Terminal {
 		return
 	}
-	apps := v.AppsOfDriver(driver.ID)
-	if len(apps) > len(driver.Apps) {
-		job.Footprint = api.FootprintView(jobFootprint(v, model.Footprint(driver.Footprint), apps))
+	apps := v.AppsOfDriver(job.ID)
+	if len(apps) > len(job.Apps) {
+		d, _ := v.JobOrEvicted(job.ID) // job was built from v
+		job.Footprint = api.FootprintView(jobFootprint(v, d.Footprint, apps))
 	}
 	for _, app := range apps {
 		coreMs, memoryMiBMs := v.AllocatedTime(app)
@@ -119,9 +119,8 @@ func (vs *Views) sumActive(v *fsm.View, d *model.Job, active []*model.Job, view 
 	if _, placed := v.Attempt(d); placed {
 		allocated = d.Spec.Profile.Amount(d.Spec.Profile.Cores)
 	}
-	view.Used, view.Live, view.Running, view.Target = view.ClusterDriver.Used, 0, 0, 0
 	var stopping []*model.Job
-	for _, id := range view.ClusterDriver.Apps {
+	for _, id := range view.Apps {
 		if a, ok := v.Job(id); ok && a.State.Terminal() && a.CoresGranted > 0 {
 			stopping = append(stopping, a)
 		}
@@ -165,18 +164,33 @@ func (vs *Views) jobDetail(v *fsm.View, j *model.Job, who api.Reader) (view api.
 		view = vs.appDetail(v, j, who)
 	}
 	view.Wait = vs.waits(v, who)(j)
+	if view.Terminal {
+		view.PeakUsedMiB = peakUsedMiB(&view, vs.Stats.JobSeries(j.ID))
+	}
 	return view
+}
+
+// peakUsedMiB returns the highest point of a job's memory chart, or 0 if it has none. Samples can miss a spike, so the
+// result is at least the peak of the largest process and the job's mean, which workers measure more closely.
+func peakUsedMiB(job *api.JobView, series []api.Point) (peak int64) {
+	for _, p := range series {
+		peak = max(peak, int64(math.Round(p.MemoryMiB.Peak)))
+	}
+	if peak == 0 {
+		return 0
+	}
+	mean := math.Ceil(float64(job.Footprint.UsedMemoryMiBMs) / float64(max(1, job.ElapsedMs)))
+	return max(peak, job.Footprint.MaxRSSMiB, int64(mean))
 }
 
 // mergedDetail is mergedView with the attempts and executors. The executors are sorted by application and ID.
 func (vs *Views) mergedDetail(v *fsm.View, d *model.Job, who api.Reader) api.JobView {
-	driver := vs.driverDetail(v, d, who)
-	view := vs.mergedView(v, d, driver, who)
+	view := vs.mergedView(v, d, vs.driverDetail(v, d, who), who)
 	addAppTotals(v, &view)
 	view.EndedExecutors = map[model.Cause]int{}
 	var executors [][]api.ExecutorView // of each application, the latest first
 	listed := 0
-	for _, app := range slices.Backward(driver.Apps) {
+	for _, app := range slices.Backward(view.Apps) {
 		a, _ := v.JobOrEvicted(app) // the index has only applications that are on record
 		countExits(view.EndedExecutors, a)
 		if listed >= maxJobExecutors {
@@ -196,10 +210,17 @@ func (vs *Views) mergedDetail(v *fsm.View, d *model.Job, who api.Reader) api.Job
 
 // countExits adds all terminated executors of a to counts.
 func countExits(counts map[model.Cause]int, a *model.Job) {
+	// An evicted record leaves only its cause. Nearly all kills are releases if the job has finished, or is a Spark
+	// application that still runs.
+	runningSpark := a.IsSparkApp() && !a.State.Terminal()
+	killsAreReleases := runningSpark || a.State == model.JobFinished
 	for cause, n := range a.FinishedCount {
+		if cause == model.CauseKill && killsAreReleases {
+			cause = api.CauseReleased
+		}
 		counts[cause] += n
 	}
 	for _, e := range a.Finished {
-		counts[e.Cause]++
+		counts[causeOf(a, e)]++
 	}
 }

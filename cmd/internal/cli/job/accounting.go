@@ -31,21 +31,17 @@ func printAccounting(w io.Writer, v api.JobView) {
 	if v.CoreMs == 0 {
 		return
 	}
-	if f := v.Footprint; f.PeakExecutors > 0 {
+	if f := v.Footprint; f.PeakExecutors > 0 && cmdutil.IsWide(w) {
 		fieldf(w, "peak size", "%s, %s, %s",
 			model.Plural(f.PeakExecutors, "executor"), model.Plural(f.PeakCores, "core"), cmdutil.Size(f.PeakMemoryMiB))
 	}
-	field(w, "allocated", formatAllocated(v.CoreMs, v.MemoryMiBMs))
-	if d := v.ClusterDriver; d != nil && len(d.Apps) > 0 {
-		fieldf(w, "", "(the driver's own process: %s)", formatAllocated(d.CoreMs, d.MemoryMiBMs))
+	if cmdutil.IsWide(w) {
+		fieldf(w, "allocated", "%s core-seconds, %s GiB-seconds",
+			cmdutil.Seconds(v.CoreMs), cmdutil.Seconds(v.MemoryMiBMs/1024))
 	}
 	if v.Footprint.MaxRSSMiB > 0 { // otherwise no process was measured
 		printMeasured(w, v)
 	}
-}
-
-func formatAllocated(coreMs, memoryMiBMs int64) string {
-	return fmt.Sprintf("%s core-seconds, %s GiB-seconds", cmdutil.Seconds(coreMs), cmdutil.Seconds(memoryMiBMs/1024))
 }
 
 func printMeasured(w io.Writer, v api.JobView) {
@@ -56,23 +52,25 @@ func printMeasured(w io.Writer, v api.JobView) {
 		cpu = fmt.Sprintf("%s seconds, %.0f%% of the allocated core-seconds%s",
 			cmdutil.Seconds(f.CPUMs), *cores.UsedPercent, unmeasuredNote(cores))
 	}
-	processes := v.Executors
-	if v.ClusterDriver != nil {
-		processes = slices.Concat(v.ClusterDriver.Attempts, v.Executors)
-	}
-	if slices.ContainsFunc(processes, func(e api.ExecutorView) bool { return !e.Terminal }) {
+	if slices.ContainsFunc(v.Processes(), func(e api.ExecutorView) bool { return !e.Terminal }) {
 		cpu = fmt.Sprintf("at least %s seconds; processes that still run are missing", cmdutil.Seconds(f.CPUMs))
 	}
+	var usedMiB int64
 	if gib.UsedPercent != nil {
 		allocatedMiB := meanAllocatedMiB(v)
-		usedMiB := int64(math.Round(*gib.UsedPercent / 100 * float64(allocatedMiB)))
+		usedMiB = int64(math.Round(*gib.UsedPercent / 100 * float64(allocatedMiB)))
 		memory = fmt.Sprintf("%s in all processes, which were allocated %s%s",
 			cmdutil.Size(usedMiB), cmdutil.Size(allocatedMiB), unmeasuredNote(gib))
 	}
 	field(w, "CPU time", cpu)
 	field(w, "mean memory", memory)
-	fieldf(w, "peak memory", "%s in the largest process, which was allocated %s",
-		cmdutil.Size(f.MaxRSSMiB), cmdutil.Size(f.MaxRSSAllocatedMiB))
+	largest := cmdutil.Size(f.MaxRSSMiB) + " in the largest process"
+	if v.PeakUsedMiB == 0 {
+		fieldf(w, "peak memory", "%s, which was allocated %s", largest, cmdutil.Size(f.MaxRSSAllocatedMiB))
+		return
+	}
+	// usedMiB extrapolates to the processes that were not measured.
+	fieldf(w, "peak memory", "%s in all processes, and %s", cmdutil.Size(max(v.PeakUsedMiB, usedMiB)), largest)
 }
 
 // meanAllocatedMiB averages the allocation from the first placement to the termination.

@@ -25,7 +25,7 @@ func processTable(w io.Writer, job api.JobView, title string, list []api.Executo
 		Shorten("WORKER", "REASON")
 	for _, e := range list {
 		id, index, exitCode := fmt.Sprint(e.ID), "", ""
-		if job.ClusterDriver != nil && !model.IsDriver(e.Job) { // each application numbers its executors from 0
+		if job.Driver != nil && !model.IsDriver(e.Job) { // each application numbers its executors from 0
 			id = refOf(e).String()
 		}
 		if job.Batch != nil {
@@ -33,6 +33,9 @@ func processTable(w io.Writer, job api.JobView, title string, list []api.Executo
 		}
 		if e.Terminal && e.ExitCode >= 0 {
 			exitCode = strconv.Itoa(e.ExitCode)
+		}
+		if e.Cause == api.CauseReleased && !cmdutil.IsWide(w) {
+			e.Reason = ""
 		}
 		cores, memory := usedBy(e)
 		t.Row(id, index, e.ShownState(), workerCell(w, e), usedOf(cores, strconv.Itoa(e.Cores)),
