@@ -40,7 +40,7 @@ def test_a_signal_that_also_stops_the_command_leaves_no_job(airflow, script, mon
     monkeypatch.setattr(airflow, "submit", interrupted_submit)
     with pytest.raises(hearth_spark.HearthError):
         operator.execute({"ti": retry(run_id="signaled")})
-    assert jobs[0].state == "KILLED"
+    assert jobs[0].state() == "KILLED"
 
 
 def test_a_new_job_replaces_that_of_a_lost_try(airflow, script):
