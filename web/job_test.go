@@ -20,7 +20,7 @@ func TestJobsPage_OneRowForEachJob(t *testing.T) {
 	page := get(t, h, "/jobs?state=all")
 	wants(t, page, `href="/jobs/`+nightly+`"><strong>nightly</strong></a> <span class="dim">(sorting)`, "attempt 2",
 		`<b>0.25</b>* <span class="dim">of 1<`, `title="worker alpha has no procfs"><span class="dim">–</span> <span class="dim">of 1 GiB<`,
-		"nothing allocated", `"Kind">driver<`, `"Kind">service<`,
+		"nothing allocated", `"Kind">spark<`, `"Kind">service<`,
 		`"Duration" class="num">1 h 0 min<`, `"Duration" class="num">20 min 0 s<`, ">not started<")
 	lacks(t, page, `<tr id="`+someApp, "/drivers")
 	if got := strings.Count(page, "<tr id="); got != 4 {

@@ -25,6 +25,7 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 		"JobRef": apiv1.JobRef{}, "ChangeScheduleResponse": apiv1.ChangeScheduleResponse{},
 	}
 	s := scheduleFake()
+	s.waiting = []api.Why{fakeWhy(nightly, "nightly", true)}
 	s.submission = &model.JobSpec{}
 	h, doc := handlerOf(s), openapitest.Load(t)
 	if get(t, h, "/v1/openapi.json") != apiv1.OpenAPI {

@@ -131,7 +131,7 @@ func awaitCPU(t *testing.T, c *e2e.Cluster, submission *e2e.LoggedProcess) jobCP
 	submission.Succeed(t)
 	driver := c.Driver(t, submission.AwaitLog(t, `driver-\d+-\d+`)[0])
 	executors := footprint(t, c, driver.Apps[0])
-	return jobCPU{driver: float64(driver.Footprint.CPUMs) / 1000, executors: float64(executors.CPUMs) / 1000}
+	return jobCPU{driver: float64(driver.Attempts[0].CPUMs) / 1000, executors: float64(executors.CPUMs) / 1000}
 }
 
 // awaitArchived waits until the worker has sent all output to the archive.

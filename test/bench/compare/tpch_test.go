@@ -100,7 +100,7 @@ func hearthRoutes(t *testing.T, s e2e.SparkInstall, size e2e.Size) (cluster, cli
 		submit: func(args []string) *e2e.LoggedProcess { return submitAndFollow(t, c, args) },
 		clusterCPU: func(p *e2e.LoggedProcess) time.Duration {
 			driver := c.Driver(t, p.AwaitLog(t, `driver-\d+-\d+`)[0])
-			return time.Duration(driver.Footprint.CPUMs)*time.Millisecond + executorCPU(t, c, p)
+			return time.Duration(driver.Attempts[0].CPUMs)*time.Millisecond + executorCPU(t, c, p)
 		},
 	}
 	client = &route{

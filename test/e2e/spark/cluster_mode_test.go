@@ -331,7 +331,7 @@ print(sc.applicationId, sc._jvm.java.lang.Runtime.getRuntime().maxMemory() <= 51
 			"-c", "spark.driver.memoryOverhead=1g", "-c", "spark.executor.memoryOverheadFactor=0.5", script).WantCode(t, 0).Stdout)
 		wantDriverOutput(t, c, id, "True 512m")
 		d := c.Driver(t, id)
-		if got := d.Overhead.Explain(d.MemoryMiB); got != "512m heap + 1g memoryOverhead" {
+		if got := d.Driver.Overhead.Explain(d.Driver.MemoryMiB); got != "512m heap + 1g memoryOverhead" {
 			t.Errorf("the driver reserves %q, want 512m and 1g", got)
 		}
 		app := strings.Fields(c.Run(t, "logs", id).Stdout)[0]

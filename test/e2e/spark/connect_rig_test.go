@@ -223,7 +223,7 @@ func TestSparkDeployment_ConnectDrain(t *testing.T) {
 
 		wantTraceback(t, client, smallQuery, "or getOrCreate() for a new one")
 		client.Want(t, newSession+smallQuery, smallResult)
-		if next := r.connectServer(t); next.Worker == old.Worker {
+		if next := r.connectServer(t); next.Driver.Worker == old.Driver.Worker {
 			t.Errorf("%s is on the drained worker", next.ID)
 		}
 	})

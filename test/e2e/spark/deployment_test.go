@@ -383,7 +383,7 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.LoggedProcess, func(api.JobView)
 func (x *trial) driverOutput(t *testing.T, app api.JobView) string {
 	t.Helper()
 	if app.Attempt != 1 || app.User != x.owner() || len(app.Apps) != 1 {
-		t.Errorf("got %+v, want a driver of %s with one attempt and one application", d, x.owner())
+		t.Errorf("got %+v, want a driver of %s with one attempt and one application", app, x.owner())
 	}
 	return x.hearth(t, rigSubmitter, "logs", string(app.ID)).WantCode(t, 0).Stdout
 }

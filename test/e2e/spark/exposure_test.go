@@ -125,7 +125,7 @@ spark.range(1).select(udf(lambda s: s == __import__("helper").SECRET, "boolean",
 	clusterMode.AwaitLog(t, "inputs read by app-")
 	x.clientMode.AwaitLog(t, "inputs read by app-")
 	for _, a := range x.jobs(t) {
-		if a.Kind == model.KindSpark {
+		if a.Kind == model.KindSpark && a.Driver == nil {
 			x.sparkApps = append(x.sparkApps, a.ID)
 		} else if a.Driver != nil {
 			x.sparkApps = append(x.sparkApps, a.Apps...)

@@ -44,9 +44,9 @@ func (r guideRig) awaitStreams(t *testing.T, streams []string, lost []api.Worker
 	for _, id := range streams {
 		r.await(t, id+" runs", func() string {
 			d := r.driver(t, id)
-			onLost := slices.ContainsFunc(lost, func(w api.WorkerView) bool { return w.ID == d.Worker })
+			onLost := slices.ContainsFunc(lost, func(w api.WorkerView) bool { return w.ID == d.Driver.Worker })
 			if d.State != model.JobRunning || onLost {
-				return fmt.Sprintf("it is %s on %s: %s", d.State, d.Worker, d.Reason)
+				return fmt.Sprintf("it is %s on %s: %s", d.State, d.Driver.Worker, d.Reason)
 			}
 			return ""
 		})
@@ -109,12 +109,12 @@ func restoreOntoRebuiltHosts(t *testing.T, _ e2e.SparkInstall) {
 
 	// One host is rebuilt without a restore.
 	d := r.driver(t, streams[0])
-	r.rebuild(t, r.host(t, d.WorkerName))
-	r.awaitStreams(t, streams, append(lost, api.WorkerView{ID: d.Worker}))
+	r.rebuild(t, r.host(t, d.Driver.WorkerName))
+	r.awaitStreams(t, streams, append(lost, api.WorkerView{ID: d.Driver.Worker}))
 	r.awaitHealthy(t)
 
 	// One host loses only its work directory, so its worker keeps its ID.
-	h := r.host(t, r.driver(t, streams[0]).WorkerName)
+	h := r.host(t, r.driver(t, streams[0]).Driver.WorkerName)
 	h.PowerOff(t)
 	e2e.RunTool(t, "", "ip", "-n", h.Space, "link", "set", "eth0", "up")
 	h.shell(t, "root", "rm -r /var/lib/hearth-work")

@@ -180,7 +180,7 @@ func (s *stream) wantAttempt(t *testing.T, want int) {
 func (s *stream) relaunchAfter(t *testing.T, what string, fault func(*rigHost, testing.TB)) *rigHost {
 	t.Helper()
 	before := s.driver(t, s.id)
-	host, old := s.host(t, before.WorkerName), pidOfAttempt(before)
+	host, old := s.host(t, before.Driver.WorkerName), pidOfAttempt(before)
 	if old == 0 {
 		t.Fatalf("the driver has no process: %+v", before)
 	}

@@ -218,7 +218,7 @@ func TestWorkerStop_WaitsForExit(t *testing.T) {
 	app := c.Run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").WantCode(t, 0).App(t)
 	c.AwaitRunning(t, app, 4)
 	w := c.Workers[0]
-	if c.Driver(t, polite).Worker != model.WorkerID(w.ID) {
+	if c.Driver(t, polite).Driver.Worker != model.WorkerID(w.ID) {
 		w = c.Workers[1]
 	}
 	c.Control(t, w, "stop").WantCode(t, 0)
