@@ -61,12 +61,12 @@ type Logs struct {
 // Program diagnoses a failed process other than Spark from its last line.
 func Program(l Logs) Finding {
 	l = l.plain()
-	stdout := fromException(l.Stdout, lastProgramLine(l.Stdout))
-	isException := pythonError.MatchString(stdout) && strings.Contains(l.Stdout, plainFrame)
+	stdout, isException := lastMessage(l.Stdout)
+	stderr, _ := lastMessage(l.Stderr)
 	if !isException && !errorWord.MatchString(stdout) { // it is probably data
 		stdout = ""
 	}
-	line := l.lastLine(stdout, fromException(l.Stderr, lastProgramLine(l.Stderr)))
+	line := l.lastLine(stdout, stderr)
 	r, _ := classify([]string{line})
 	return Finding{Cause: r.cause, Remedy: cmp.Or(r.program, r.executor), Quote: line}
 }

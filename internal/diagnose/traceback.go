@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -12,7 +11,9 @@ var (
 	// boxBottom matches the end of the box in which the library rich draws the frames of a traceback.
 	boxBottom = regexp.MustCompile(`^(╰─+╯|\+-+\+)$`)
 	// boxedFrame matches the location of a frame in that box, whose title may precede the log's tail.
-	boxedFrame = regexp.MustCompile(`^[│|] (❱|.*:\d+ in )`)
+	boxedFrame = regexp.MustCompile(`^[│|] (❱|.*\.py:\d+ in )`)
+	// detailLine matches how libraries such as pydantic and SQLAlchemy continue the message of an exception.
+	detailLine = regexp.MustCompile(`^(\s|[(\[][A-Za-z]|$)`)
 	// groupMargin matches what Python puts before each line of an ExceptionGroup.
 	groupMargin = regexp.MustCompile(`^ +(\| |\+-.*)`)
 )
@@ -38,8 +39,10 @@ func plainTracebacks(log string) string {
 			inGroup = groupMargin.MatchString(line)
 			line, inFrames = groupMargin.ReplaceAllString(line, ""), inGroup
 		}
+		inTable := strings.HasPrefix(line, "|")
+		isTitle := strings.Contains(line, "Traceback (most recent call last)") && !inTable
 		switch {
-		case strings.Contains(line, "Traceback (most recent call last)") || boxedFrame.MatchString(line):
+		case isTitle || boxedFrame.MatchString(line):
 			inFrames, boxWidth = true, 0
 			inGroup = inGroup || strings.Contains(line, "Exception Group")
 		case !inFrames:
@@ -78,16 +81,19 @@ func unwrap(first string, rest []string, width int) (string, []string) {
 	return text, rest
 }
 
-// fromException returns a program's last line. If that line ends a message of several lines, it returns the whole
-// exception on one line instead.
-func fromException(log, last string) string {
-	chain := lastTraceback(log)
-	if chain == nil || last == "" || oneLineError.MatchString(chain[0]) {
-		return last
+// lastMessage returns the last line of a program's plain log. If that line belongs to an exception, it returns the
+// whole exception on one line instead.
+func lastMessage(log string) (text string, isException bool) {
+	last := lastProgramLine(log)
+	at := strings.LastIndex(log, plainFrame+"\n")
+	start, end := at+len(plainFrame)+1, strings.LastIndex(log, last)+len(last)
+	if at < 0 || last == "" || end <= start {
+		return last, false
 	}
-	start, end := strings.LastIndex(log, chain[0]), strings.LastIndex(log, last)+len(last)
-	if end <= start || slices.ContainsFunc(strings.Split(log[start:end], "\n"), logHeader.MatchString) {
-		return last // the program went on
+	for _, line := range strings.Split(log[start:end], "\n")[1:] {
+		if !detailLine.MatchString(line) || logHeader.MatchString(line) {
+			return last, false // the program went on
+		}
 	}
-	return strings.Join(strings.Fields(log[start:end]), " ")
+	return strings.Join(strings.Fields(log[start:end]), " "), true
 }

@@ -37,3 +37,20 @@ func TestQuote_IncludesAMessageThatStartsOnTheNextLine(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestQuote_IgnoresACaughtExceptionAndATable(t *testing.T) {
+	const caught = "Traceback (most recent call last):\n  File \"a.py\", line 1\n    load()\nValueError: bad row\n"
+	for logs, want := range map[Logs]string{
+		{Stderr: caught + "INFO:root:going on\nERROR:root:no orders\n"}: "ERROR:root:no orders",
+		{Stderr: caught + "[ERROR] no orders\n"}:                        "[ERROR] no orders",
+		{Stdout: caught + "ann,42\nDone\n"}:                             "",
+	} {
+		if got := Program(logs).Quote; got != want {
+			t.Errorf("%+v: got %q, want %q", logs, got, want)
+		}
+	}
+	table := "| 12:30 in Paris |\n|Traceback (most recent call last)|\ntotal: 5\nfatal: no orders\n"
+	if got, want := Driver(Logs{Stdout: table}).Quote, "fatal: no orders"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
