@@ -59,6 +59,7 @@ const (
 	searchReads = 4
 	// searchByteCost estimates the CPU time to receive and search a byte, which is not decoded or replicated.
 	searchByteCost = limit.ByteCost / 4
+	searchLineCost = 200 * time.Nanosecond
 	// hitLead is how many bytes a log's page shows before the line that a search has found.
 	hitLead = 2 << 10
 

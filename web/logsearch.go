@@ -200,7 +200,8 @@ func (h *Handler) search(r *http.Request, b *searchBody) {
 			m := logsearch.Matcher{Pattern: logsearch.Text(b.Text)}
 			m.Found = func(hit logsearch.Hit) { log.add(hit, hits) }
 			h.searchEnd(ctx, readerOf(r), log, &m, b.ShareBytes)
-			turn.Charge(limit.ConnectionCost + time.Duration(log.bytesRead)*searchByteCost)
+			cost := time.Duration(log.bytesRead)*searchByteCost + time.Duration(m.Lines)*searchLineCost
+			turn.Charge(limit.ConnectionCost + cost)
 			return nil
 		})
 	}

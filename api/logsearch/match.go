@@ -60,6 +60,8 @@ type Matcher struct {
 	Pattern Pattern
 	// Found gets each matching line. The hit's slices are valid only during the call.
 	Found func(Hit)
+	// Lines counts the lines that were searched. Many short lines take longer than a few long ones.
+	Lines int
 
 	held      []byte // the unfinished line, or its last piece
 	end       int64  // the offset in the log that follows held
@@ -107,6 +109,7 @@ func (m *Matcher) Flush() {
 
 // endLine searches a whole line, or the last piece of a long one.
 func (m *Matcher) endLine(offset int64, line []byte) {
+	m.Lines++
 	if m.continued {
 		m.searchPiece(offset, line, true)
 	} else if matches := m.Pattern.FindAllIndex(line, 1); matches != nil {
