@@ -319,7 +319,6 @@ func TestSimSparkConnect_ReplacesOnlyAServerWithoutSessions(t *testing.T) {
 			resp, err := user.StartConnectServer(t.Context(), api.StartConnectServerRequest{Properties: map[string]string{model.SparkPythonProperty: python}})
 			return resp.Job, err
 		}
-		// hearth_spark.connect() recognizes this text, and then closes its own session.
 		want := "your Spark Connect server " + string(server.id) + " has 1 open session, and differs in: Python version"
 		if _, err := start(openSession, "3.12"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), want) {
 			t.Errorf("with a session: got %v, want a conflict with %q", err, want)
@@ -335,6 +334,16 @@ func TestSimSparkConnect_ReplacesOnlyAServerWithoutSessions(t *testing.T) {
 		notebooks.Wait()
 		if ids[0] != ids[1] || ids[0] == "" || ids[0] == server.id {
 			t.Errorf("without a session: two notebooks got %q, want one new server", ids)
+		}
+	})
+}
+
+func TestSimSparkConnect_TheCallersOwnSessionIsNotInTheWay(t *testing.T) {
+	withYieldRig(t, []serverUse{openSession}, func(t *testing.T, r *yieldRig) {
+		req := api.StartConnectServerRequest{Properties: map[string]string{"spark.a": "new"}, OwnSessions: 1}
+		resp, err := r.c.ClientAs("spark-client", "client").StartConnectServer(t.Context(), req)
+		if err != nil || resp.Job == r.servers[0].id {
+			t.Errorf("got %s, %v; want a new server", resp.Job, err)
 		}
 	})
 }

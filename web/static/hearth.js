@@ -152,7 +152,8 @@
     try {
       response = await fetch(stream.dataset.tail + "?offset=-" + bytes + "&limit=" + bytes,
         { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
-      text = response.ok ? await response.text() : (await response.json()).error.message;
+      const isError = response.headers.get("Content-Type") === "application/json";
+      text = isError ? (await response.json()).error.message : await response.text();
     } catch (e) {
       return "Cannot read the log: the master is unreachable.";
     }

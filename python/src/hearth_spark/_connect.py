@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import functools
 import inspect
 import shlex
 import sys
@@ -124,19 +123,14 @@ def _saved_conf(cluster: Cluster) -> list[str]:
     return [name for name in names if name not in ARGUMENT_PROPERTIES]
 
 
-def _start_server(cluster: Cluster, command: str, flags: list[str]) -> Any:
-    start = functools.partial(cluster.call, "spark connect " + command, "--wait", *flags)
+def _start_server(cluster: Cluster, command: str, flags: list[str], own_sessions: int = 0) -> Any:
     try:
-        return start()
+        return cluster.call("spark connect " + command, "--wait", f"--own-sessions={own_sessions}", *flags)
     except HearthError as error:
         if error.code != "conflict":
             raise
-    has_session = _current is not None and _current.cluster == cluster and _current.works()
-    try:
-        return start(f"--own-sessions={int(has_session)}")
-    except HearthError as error:
-        if error.code != "conflict":
-            raise
+        if own_sessions == 0 and _current is not None and _current.cluster == cluster and _current.works():
+            return _start_server(cluster, command, flags, own_sessions=1)
         advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
         raise ServerInUseError(f"{error}. {advice}", error.code) from None
 

@@ -38,7 +38,8 @@ func PrintError(cmd *cobra.Command, stderr io.Writer, err error) {
 
 // errorCode is api.CodeOf, but also classifies the CLI's own errors, which have only an exit code.
 func errorCode(err error) api.ErrorCode {
-	if code := api.CodeOf(err); code != api.CodeFailed {
+	timedOut := ExitCode(err) == ExitTimeout // whatever the last attempt has failed with
+	if code := api.CodeOf(err); code != api.CodeFailed && !timedOut {
 		return code
 	}
 	switch ExitCode(err) {

@@ -187,7 +187,9 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		maps.Copy(req.Properties, python.properties)
 		resp, err := c.StartConnectServer(ctx, req)
 		if errors.Is(err, model.ErrConflict) {
-			err = fmt.Errorf("%w; `hearth spark connect restart` replaces the server and ends its sessions", err)
+			if !fs.Changed("own-sessions") { // the Python package has its own advice
+				err = fmt.Errorf("%w; `hearth spark connect restart` replaces the server and ends its sessions", err)
+			}
 			return nil, nil, &cmdutil.ExitError{Code: cmdutil.ExitInUse, Err: err}
 		}
 		if err != nil {
