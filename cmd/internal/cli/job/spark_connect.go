@@ -166,6 +166,8 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
 	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
 	fs.StringArrayVar(&req.Unset, "unset", nil, "remove this saved `PROPERTY`, so its default applies (repeatable)")
+	fs.Int32Var(&req.OwnSessions, "own-sessions", 0, "number of open sessions that the caller is willing to lose")
+	fs.Lookup("own-sessions").Hidden = true // only the Python package has a session of its own
 	var python pythonFlags
 	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
 	shared := []string{
@@ -185,7 +187,9 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		maps.Copy(req.Properties, python.properties)
 		resp, err := c.StartConnectServer(ctx, req)
 		if errors.Is(err, model.ErrConflict) {
-			err = fmt.Errorf("%w; `hearth spark connect restart` replaces the server and ends its sessions", err)
+			if !fs.Changed("own-sessions") { // the Python package has its own advice
+				err = fmt.Errorf("%w; `hearth spark connect restart` replaces the server and ends its sessions", err)
+			}
 			return nil, nil, &cmdutil.ExitError{Code: cmdutil.ExitInUse, Err: err}
 		}
 		if err != nil {
