@@ -38,7 +38,7 @@ func (x *Explainer) placedDriver(d *model.Job, out api.Why) api.Why {
 		}
 		if app.Waiting {
 			if len(apps) > 1 {
-				nameApplication(textName(a.Spec.Name), app.Reasons)
+				nameApplication(a.ID, app.Reasons)
 			}
 			out.Waiting, out.Remedy = true, cmp.Or(out.Remedy, app.Remedy)
 			out.AgeMs = max(out.AgeMs, app.AgeMs)
@@ -68,14 +68,14 @@ func (x *Explainer) mergedApps(d *model.Job) (apps []*model.Job) {
 }
 
 // nameApplication says in the first of an application's reasons which one it is, because a driver can have several.
-func nameApplication(name string, reasons []api.WhyReason) {
+func nameApplication(id model.JobID, reasons []api.WhyReason) {
 	if len(reasons) == 0 {
 		return
 	}
 	if predicate, ok := strings.CutPrefix(reasons[0].Text, "the job "); ok {
-		reasons[0].Text = fmt.Sprintf("application %s %s", name, predicate)
+		reasons[0].Text = fmt.Sprintf("application %s %s", id, predicate)
 	} else {
-		reasons[0].Text = fmt.Sprintf("for application %s, %s", name, reasons[0].Text)
+		reasons[0].Text = fmt.Sprintf("for application %s, %s", id, reasons[0].Text)
 	}
 }
 
