@@ -161,7 +161,8 @@ func TestStates_Driver(t *testing.T) {
 		driverstate.Relaunching: {driverstate.Running, driverstate.Failed, driverstate.Killed},
 		driverstate.Killing:     {driverstate.Finished, driverstate.Failed, driverstate.Killed},
 	}
-	eachState(t, driverstate.All(), paths, driverstate.State.Terminal,
+	terminal := func(s driverstate.State) bool { return s == driverstate.Error || model.JobState(s).Terminal() }
+	eachState(t, driverstate.All(), paths, terminal,
 		func(w *world) driverstate.State { return driverstate.Of(w.driver(theDriver(w))) },
 		func(w *world) int {
 			n := 0

@@ -31,6 +31,7 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 	if get(t, h, "/v1/openapi.json") != apiv1.OpenAPI {
 		t.Error("/v1/openapi.json is not the generated document")
 	}
+	doc.Check(t, "ErrorResponse", api.ErrorView{})
 	arguments := strings.NewReplacer("{id}", nightly, "{user}", "ada", "{name}", "calm")
 	for route, message := range doc.Responses() {
 		method, path, _ := strings.Cut(route, " ")

@@ -70,7 +70,7 @@ func TestSimClusters_SecondLoginRedirectsNothing(t *testing.T) {
 		want("submit --cluster work --name a --wait --timeout 1s -- hearth status", cmdutil.ExitTimeout, "hearth kill --cluster work app-")
 		want("rerun --cluster work a", cmdutil.ExitFailed, "`hearth kill --cluster work --wait app-") // the master's text
 		want("kill --cluster work a", 0)
-		want("job show --cluster work a", 0, "see hearth job show --cluster work app-")
+		want("job show --cluster work a -o wide", 0, "see hearth job show --cluster work app-")
 		want("job show --cluster work --submission a", 0, " hearth status\n")
 		tlsDir := config.Getenv(x.s.Env, config.EnvTLSDir)
 		flags := " --masters '" + x.addr + "' --tls-dir " + tlsDir
@@ -80,7 +80,7 @@ func TestSimClusters_SecondLoginRedirectsNothing(t *testing.T) {
 		want("spark submit --detach file:/trial.py --cluster dev", cmdutil.ExitUsage, "move it before file:/trial.py")
 		want("submit --detach trial --cluster="+testca.Cluster, cmdutil.ExitUsage, "move it before trial")
 		want("submit --detach -- trial --cluster dev", 0)
-		want("job show a", 0, "see hearth job show app-")
+		want("job show a -o wide", 0, "see hearth job show app-")
 		want("logout", 0, "logged out of work")
 		want("job list", cmdutil.ExitUsage, "no cluster is chosen")
 	})

@@ -67,7 +67,7 @@ func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 		s.evictTerminated("")
 
 		s.want("wait "+app, 0)
-		s.want("job show "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "evicted")
+		s.want("job show -o wide "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "evicted")
 		s.want("why "+app, 0, "FINISHED")
 		s.want("kill "+app, cmdutil.ExitFailed, "already FINISHED")
 		s.want("wait "+driver, 7, "FAILED")

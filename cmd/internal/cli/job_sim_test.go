@@ -446,7 +446,8 @@ func TestSimJob_ReleasedExecutorIsNotKilled(t *testing.T) {
 		s.want("kill "+string(app)+"/0", 0)
 		s.want("wait etl", 0)
 		time.Sleep(30 * time.Second)
-		s.want("job show -o wide etl", 0, "/0  KILLED", "/1  RELEASED", "1 killed, 1 released")
+		s.want("job show etl", 0, "/0  KILLED", "/1  RELEASED")
+		s.want("job show -o wide etl", 0, "1 killed, 1 released")
 		e := runJSON[api.JobView](s, "job", "show", "etl").Executors[1]
 		if e.State != model.ExecutorExited || e.ExitCode != -1 || e.Signal != 0 {
 			t.Errorf("got %+v, want it EXITED without an exit code or a signal", e)

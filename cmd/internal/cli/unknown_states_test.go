@@ -119,7 +119,7 @@ func TestCommands_UnknownStates(t *testing.T) {
 			[]string{`"state": "EVICTED",` + "\n      \"active\": false,\n      \"terminal\": true"},
 			nil,
 		},
-		{"job show in cluster mode", []string{"job", "show", string(futureDriver)}, 0, []string{"HIBERNATING", "MOULTING"}, nil},
+		{"job show in cluster mode", []string{"job", "show", string(futureDriver)}, 0, []string{"HIBERNATING"}, nil},
 		{"wait in cluster mode", []string{"wait", string(futureDriver)}, 7, nil, []string{"MIGRATED: grown up"}},
 		{"drain empty worker", []string{"worker", "drain", "worker-empty", "--wait"}, 0, []string{"FALLOW"}, nil},
 		{"drain inactive worker", []string{"worker", "drain", "worker-gone", "--wait"}, 0, []string{"SOLD"}, nil},

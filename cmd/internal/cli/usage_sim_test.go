@@ -48,7 +48,7 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 			t.Errorf("/v1/usage does not list just ann's job:\n%s", body)
 		}
 
-		s.want("job show "+id, 0, "peak size   1 executor, 2 cores, 4g")
+		s.want("job show -o wide "+id, 0, "peak size   1 executor, 2 cores, 4g")
 		recs := runJSON[api.JobsResponse](s, "job", "list", "--state=finished", "--since=1d").Jobs
 		if recs[0].Kind != model.KindBatch || recs[0].Footprint.PeakCores != 2 {
 			t.Errorf("got history %+v, want a job with a peak of 2 cores", recs)
