@@ -407,7 +407,8 @@ func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
 }
 
 func TestSimJob_HasOneKindEverywhere(t *testing.T) {
-	runJobs(t, func(t *testing.T, s *simCLI) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		s := startSparkMaster(t, c)
 		want := func(kind string, commands ...string) {
 			t.Helper()
 			for _, command := range commands {
