@@ -407,7 +407,8 @@ func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
 }
 
 func TestSimJob_HasOneKindEverywhere(t *testing.T) {
-	runJobs(t, func(t *testing.T, s *simCLI) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		s := startSparkMaster(t, c)
 		want := func(kind string, commands ...string) {
 			t.Helper()
 			for _, command := range commands {
@@ -446,7 +447,8 @@ func TestSimJob_ReleasedExecutorIsNotKilled(t *testing.T) {
 		s.want("kill "+string(app)+"/0", 0)
 		s.want("wait etl", 0)
 		time.Sleep(30 * time.Second)
-		s.want("job show -o wide etl", 0, "/0  KILLED", "/1  RELEASED", "1 killed, 1 released")
+		s.want("job show etl", 0, "/0  KILLED", "/1  RELEASED")
+		s.want("job show -o wide etl", 0, "1 killed, 1 released")
 		e := runJSON[api.JobView](s, "job", "show", "etl").Executors[1]
 		if e.State != model.ExecutorExited || e.ExitCode != -1 || e.Signal != 0 {
 			t.Errorf("got %+v, want it EXITED without an exit code or a signal", e)
