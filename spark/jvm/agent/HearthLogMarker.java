@@ -106,6 +106,7 @@ public class HearthLogMarker extends AbstractFilter implements PropertyChangeLis
     boolean isProgram = programPackage != null && logger.startsWith(programPackage);
     boolean hasOwnLevel =
         !context.getConfiguration().getLoggerConfig(logger).getName().isEmpty()
+            || context.getLogger(logger).getLevel() != Level.INFO // Logger.setLevel in Spark 3.4
             || System.getProperty("spark.log.level") != null;
     return !isProgram && !hasOwnLevel && SPARK_LOGGER.matcher(logger).matches();
   }
