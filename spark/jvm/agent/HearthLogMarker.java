@@ -28,8 +28,12 @@ public class HearthLogMarker extends AbstractFilter implements PropertyChangeLis
           "(org\\.apache\\.(spark|hadoop|hive|parquet|orc|arrow|kafka|iceberg|comet)"
               + "|org\\.sparkproject|io\\.delta)\\..*[A-Z].*");
 
-  /** It warns in every driver that Hadoop's optional native library is missing. */
-  private static final String NATIVE_LOADER = "org.apache.hadoop.util.NativeCodeLoader";
+  /** Matches the warnings that healthy jobs get, for example when two drivers share a worker. */
+  private static final Pattern HARMLESS_WARNING =
+      Pattern.compile(
+          "Unable to load native-hadoop library"
+              + "|Service 'SparkUI' could not bind on port"
+              + "|spark.sql.adaptive.enabled is not supported in streaming");
 
   /** Splits a record in Spark's default layout into time and level, logger, and message. */
   private static final Pattern RECORD =
@@ -100,8 +104,11 @@ public class HearthLogMarker extends AbstractFilter implements PropertyChangeLis
 
   private boolean isRoutine(LogEvent event) {
     String logger = String.valueOf((Object) event.getLoggerName());
-    if (event.getLevel() != Level.INFO) {
-      return event.getLevel() == Level.WARN && logger.equals(NATIVE_LOADER);
+    boolean harmless =
+        event.getLevel() == Level.WARN
+            && HARMLESS_WARNING.matcher("" + event.getMessage().getFormattedMessage()).lookingAt();
+    if (event.getLevel() != Level.INFO && !harmless) {
+      return false;
     }
     boolean isProgram = programPackage != null && logger.startsWith(programPackage);
     boolean hasOwnLevel =

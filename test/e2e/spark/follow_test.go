@@ -160,6 +160,7 @@ sparks.info("routine first\nroutine second")
 sc._jvm.System.err.println("\tafter a record")
 logger("com.example.DAGScheduler").info("own first\nown second")
 sparks.warn("a warning")
+sparks.warn("Service 'SparkUI' could not bind on port 4040, which is routine")
 chosen = logger("org.apache.spark.Chosen")
 chosen.setLevel(sc._jvm.org.apache.log4j.Level.DEBUG)
 chosen.info("has its own level")
@@ -184,7 +185,7 @@ appender.console.layout.pattern = %d{yy/MM/dd HH:mm:ss} %p %c{1}: %m%n%ex
 		}
 		out := run("spark", "submit", "--follow", script)
 		wantMatches(t, out, "from Python", "\n\tafter a record", "own first\nown second", "a warning", "has its own level", "asked for")
-		wantNoMatch(t, out, "routine|never logged|Running Spark version")
+		wantNoMatch(t, out, "routine|never logged|native-hadoop|Running Spark version")
 		for _, all := range []string{run("logs", "logs.py"), run("rerun", "--follow", "--verbose", "logs.py")} {
 			wantMatches(t, all, "routine first", "routine second", "Running Spark version")
 			wantNoMatch(t, all, "never logged")
