@@ -430,7 +430,8 @@ func lacks(t *testing.T, page string, texts ...string) {
 
 func fakeWhy(id, name string, never bool) api.Why {
 	return api.Why{
-		Version: api.ViewVersion, ID: id, Kind: model.KindService, Name: name, User: "ada", Queue: "batch", State: string(model.JobWaiting), Waiting: true, Never: never,
+		Version: api.ViewVersion, ID: id, Kind: model.KindService, Name: name, User: "ada", Queue: "batch",
+		State: string(model.JobWaiting), Waiting: true, Never: never,
 		Text: "needs 16 GiB per executor; the largest worker offers 8 GiB", Wanted: 4, AgeMs: 75_000,
 		Reasons: []api.WhyReason{{
 			Code: api.WhyNeverFits, Text: "needs 16 GiB per executor; the largest worker offers 8 GiB", Never: never, Resource: api.ResourceMemory,

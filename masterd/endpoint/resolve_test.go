@@ -68,8 +68,11 @@ func TestOtherQueues_ListsThoseOfADriversApplications(t *testing.T) {
 	apps := []model.JobID{state.FinishedSparkApp()}
 	queue := ownershipOf(state.View(), apps[0]).Queue
 	got := otherQueues(state.View(), &web.Snapshot{
-		Drivers: []api.JobView{{ID: "same", JobSpecView: api.JobSpecView{Queue: queue}, Apps: apps}, {ID: "active", JobSpecView: api.JobSpecView{Queue: "a"}, Apps: apps}},
-		Ended:   []api.JobView{{Driver: &api.DriverProcess{}, ID: "evicted", JobSpecView: api.JobSpecView{Queue: "a"}, Apps: apps, Evicted: true}},
+		Drivers: []api.JobView{
+			{ID: "same", JobSpecView: api.JobSpecView{Queue: queue}, Apps: apps},
+			{ID: "active", JobSpecView: api.JobSpecView{Queue: "a"}, Apps: apps},
+		},
+		Ended: []api.JobView{{Driver: &api.DriverProcess{}, ID: "evicted", JobSpecView: api.JobSpecView{Queue: "a"}, Apps: apps, Evicted: true}},
 	})
 	if diff := cmp.Diff(map[model.JobID][]string{"active": {queue}, "evicted": {queue}}, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -218,7 +218,8 @@ func TestSimPrivilege_SubmissionIDCoversOnlyItsDriver(t *testing.T) {
 		for _, merge := range []bool{false, true} {
 			got, err := holder.Job(ctx, api.JobRequest{ID: id, RecordOnly: !merge})
 			r.want("status", err, nil)
-			want := api.JobView{Version: api.ViewVersion, ID: own.Job, State: model.JobRunning, Attempt: 1, Driver: &api.DriverProcess{Worker: got.Driver.Worker}}
+			want := api.JobView{Version: api.ViewVersion, ID: own.Job, State: model.JobRunning, Attempt: 1}
+			want.Driver = &api.DriverProcess{Worker: got.Driver.Worker}
 			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("got %+v, want only the view of a running driver (-want +got):\n%s", got.Driver, diff)
 			}

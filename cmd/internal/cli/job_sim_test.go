@@ -77,7 +77,8 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		id, ways := string(driver), waysToName(driver, first, "etl")
 
 		for n, job := range ways {
-			s.want("job show -o wide "+job, 0, id+"  etl.py (etl)  RUNNING", "of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
+			s.want("job show -o wide "+job, 0, id+"  etl.py (etl)  RUNNING",
+				"of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
 			s.want("why "+job, 0, "Job "+id+" (etl.py) is RUNNING")
 			s.want("wait --timeout 1s "+job, cmdutil.ExitTimeout)
 			executor, target := fmt.Sprintf("%s/%d", first, n), fmt.Sprintf("%s/%d", job, n)
