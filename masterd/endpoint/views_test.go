@@ -124,7 +124,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 
 func TestExecutorView_LinksLogsIfExitIsFirstReport(t *testing.T) {
 	for state, want := range map[model.ExecutorState]bool{model.ExecutorPlaced: false, model.ExecutorFailed: true} {
-		if got := new(Views).executorView(&model.Executor{State: state}).StderrPath != ""; got != want {
+		if got := new(Views).executorView(&model.Job{}, &model.Executor{State: state}).StderrPath != ""; got != want {
 			t.Errorf("%s: has a link: got %t, want %t", state, got, want)
 		}
 	}

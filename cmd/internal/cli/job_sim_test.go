@@ -410,6 +410,8 @@ func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
 func TestSimJob_HasOneKindEverywhere(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		s := startSparkMaster(t, c)
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
 		want := func(kind string, commands ...string) {
 			t.Helper()
 			for _, command := range commands {
