@@ -437,7 +437,7 @@ func TestSimJob_HasOneKindEverywhere(t *testing.T) {
 		for id, kind := range kinds {
 			want(kind, "job show "+id, "why "+id, "job show --submission "+id)
 		}
-		s.want("spark submit --name nightly --schedule @yearly s3a://jobs/etl.py", 0)
+		s.match("spark submit --name nightly --schedule @yearly s3a://jobs/etl.py", 0)
 		want("spark/cluster", "schedule show nightly", "why nightly", "schedule show --submission nightly")
 	})
 }
