@@ -77,7 +77,8 @@ func TestSimJob_EveryCommandTakesEitherIDOrAName(t *testing.T) {
 		id, ways := string(driver), waysToName(driver, first, "etl")
 
 		for n, job := range ways {
-			s.want("job show -o wide "+job, 0, id+"  etl.py (etl)  RUNNING", "of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
+			s.want("job show -o wide "+job, 0, id+"  etl.py (etl)  RUNNING",
+				"of 2 allocated cores", "of 192m memory", string(first)+"/0", "driver size 1 core,")
 			s.want("why "+job, 0, "Job "+id+" (etl.py) is RUNNING")
 			s.want("wait --timeout 1s "+job, cmdutil.ExitTimeout)
 			executor, target := fmt.Sprintf("%s/%d", first, n), fmt.Sprintf("%s/%d", job, n)
@@ -409,6 +410,8 @@ func TestSimJob_ActiveJobHasNoExitCode(t *testing.T) {
 func TestSimJob_HasOneKindEverywhere(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		s := startSparkMaster(t, c)
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
 		want := func(kind string, commands ...string) {
 			t.Helper()
 			for _, command := range commands {
@@ -434,7 +437,7 @@ func TestSimJob_HasOneKindEverywhere(t *testing.T) {
 		for id, kind := range kinds {
 			want(kind, "job show "+id, "why "+id, "job show --submission "+id)
 		}
-		s.want("spark submit --name nightly --schedule @yearly s3a://jobs/etl.py", 0)
+		s.match("spark submit --name nightly --schedule @yearly s3a://jobs/etl.py", 0)
 		want("spark/cluster", "schedule show nightly", "why nightly", "schedule show --submission nightly")
 	})
 }
