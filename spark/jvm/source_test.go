@@ -46,7 +46,8 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 func TestNames_AreTheSameInGo(t *testing.T) {
 	onlyInJava := []string{".hearth-downloads", "hearth-allocation", "hearth-progress", "hearth-warm-up"}
 	var goSource strings.Builder
-	for _, pattern := range []string{"../*/*.go", "../../model/*.go", "../../config/*.go", "../../web/*.go", "../../executor/*.go", "../../workerd/proclog/*.go"} {
+	patterns := []string{"../*/*.go", "../../model/*.go", "../../config/*.go", "../../web/*.go", "../../executor/*.go", "../../workerd/proclog/*.go"}
+	for _, pattern := range patterns {
 		goSource.WriteString(readAll(t, pattern))
 	}
 	inGo := strings.ToLower(goSource.String()) // as in headers

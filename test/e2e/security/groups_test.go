@@ -31,8 +31,10 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	}
 	resp, err := clientAs(t, c, c.CreateToken(t, model.RoleSubmitter, "etl")).SubmitJob(t.Context(), model.JobSpec{
 		Name: "job", Kind: model.KindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
-		Queue:       "prod",
-		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "echo stage 7 >.hearth-progress; while echo line; do sleep 0.1; done"}}},
+		Queue: "prod",
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{
+			"sh", "-c", "echo stage 7 >.hearth-progress; while echo line; do sleep 0.1; done",
+		}}},
 	})
 	if err != nil {
 		t.Fatal(err)
