@@ -12,6 +12,9 @@ func TestReleased_OnlyIfNoLongerNeeded(t *testing.T) {
 		e    model.Executor
 		want bool
 	}{
+		"retried task": {
+			model.JobRunning, model.Executor{State: model.ExecutorKilled, Cause: model.CauseKill, Reason: reasonReleased + ", after a task had failed"}, true,
+		},
 		"idle":           {model.JobRunning, model.Executor{State: model.ExecutorKilled, Cause: model.CauseKill, Reason: reasonReleased}, true},
 		"still stopping": {model.JobRunning, model.Executor{State: model.ExecutorKilling, Reason: reasonContextStopped}, true},
 		"job killed":     {model.JobKilled, model.Executor{State: model.ExecutorKilled, Cause: model.CauseKill}, false},

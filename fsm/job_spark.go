@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -28,7 +29,8 @@ func Released(a *model.Job, e *model.Executor) bool {
 	if !killed || a.IsDriver() {
 		return false
 	}
-	if e.Reason == reasonReleased || e.Reason == reasonContextStopped {
+	// The worker appends the error of a failed task, which Spark may have retried.
+	if strings.HasPrefix(e.Reason, reasonReleased) || strings.HasPrefix(e.Reason, reasonContextStopped) {
 		return true
 	}
 	outlastsJob := stopping || e.EndedWall >= a.EndedWall
