@@ -128,6 +128,23 @@ func (p progress) pythonBuild() string {
 	return ""
 }
 
+// cachedWhy reuses the explanation of one job for nextNotice while that job has executors. The status then ignores
+// the explanation, which can cost a master a visit of all workers and jobs.
+type cachedWhy struct {
+	observer
+	last api.Why
+	at   time.Time
+}
+
+func (c *cachedWhy) Why(ctx context.Context, id string) (api.Why, error) {
+	if c.last.Live > 0 && time.Since(c.at) < nextNotice {
+		return c.last, nil
+	}
+	why, err := c.observer.Why(ctx, id)
+	c.last, c.at = why, time.Now()
+	return why, err
+}
+
 // statusReporter shows the status of a job while a command waits for it: in the live line of a terminal, and
 // otherwise in an occasional plain line.
 type statusReporter struct {
@@ -151,6 +168,7 @@ func (r *statusReporter) start(ctx context.Context, c observer) (stop func()) {
 	if r.out.hasLiveLine() {
 		delay, interval, show = livePoll, livePoll, r.showLive
 	}
+	c = &cachedWhy{observer: c}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
