@@ -24,7 +24,7 @@ func fill(rnd *rand.Rand, v reflect.Value) {
 		v.SetString(fmt.Sprintf("text-%d-ü", rnd.Uint32()))
 	case reflect.Bool:
 		v.SetBool(true)
-	case reflect.Int, reflect.Int64:
+	case reflect.Int, reflect.Int32, reflect.Int64:
 		n := 1 + rnd.Int64N(1<<40)
 		if rnd.IntN(2) == 0 {
 			n = -n

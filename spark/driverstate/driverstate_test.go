@@ -25,7 +25,7 @@ func TestOf_DerivesEveryStateFromTheJob(t *testing.T) {
 		d.Spec.Kind = model.KindDriver
 		got := Of(&d)
 		if got != want || got.Queued() != d.Queued() {
-			t.Errorf("%s job: got %s (terminal %t, queued %t), want %s", d.State, got, got.Terminal(), got.Queued(), want)
+			t.Errorf("%s job: got %s (queued %t), want %s", d.State, got, got.Queued(), want)
 		}
 	}
 }

@@ -38,6 +38,7 @@ first, second = Notebook(), Notebook()
 first.run("import os, pyspark.sql.connect.session; before = dict(os.environ)")
 # A full PySpark needs this variable to use Spark Connect. pyspark-client needs none.
 first.run("if not pyspark.util.is_remote_only(): before['SPARK_CONNECT_MODE_ENABLED'] = '1'")
+first.run("before['SPARK_CONNECT_PROGRESS_BAR_ENABLED'] = '1'")  # PySpark has no other switch for its progress bar
 first.run(CELL % "", "waiting for driver-", "hello 1st")
 first.run("print(os.environ.items() ^ before.items())", "set()")
 first.run("print(spark is hearth_spark.connect(requirements='.'))", "True")
