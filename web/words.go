@@ -31,7 +31,7 @@ func exitStatus(e api.ExecutorView) string {
 
 // exitNote returns the part of an executor's reason that its state and exit status do not say.
 func exitNote(e api.ExecutorView) string {
-	if e.Cause == model.CauseClean || e.Cause == api.CauseReleased {
+	if e.Cause == model.CauseClean {
 		return ""
 	}
 	return e.Reason

@@ -64,9 +64,10 @@ func printMeasured(w io.Writer, v api.JobView) {
 	}
 	field(w, "CPU time", cpu)
 	field(w, "mean memory", memory)
-	largest := cmdutil.Size(f.MaxRSSMiB) + " in the largest process"
+	largest := cmdutil.Size(f.MaxRSSMiB) + " in the largest process, which was allocated " +
+		cmdutil.Size(f.MaxRSSAllocatedMiB)
 	if v.PeakUsedMiB == 0 {
-		fieldf(w, "peak memory", "%s, which was allocated %s", largest, cmdutil.Size(f.MaxRSSAllocatedMiB))
+		field(w, "peak memory", largest)
 		return
 	}
 	// usedMiB extrapolates to the processes that were not measured.

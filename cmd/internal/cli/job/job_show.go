@@ -21,7 +21,7 @@ func newJobShow(s cmdutil.Streams) *cobra.Command {
 		Long: `Show a job's state, its executors and, in cluster mode, the attempts of its driver.
 CORES and MEMORY are "used/allocated", or only the allocation if the use was not
 measured. After a process has exited, they have its mean cores and its peak memory.
-An executor that its job no longer needed is RELEASED. -o wide adds the command, the
+An executor that its job has given back is RELEASED. -o wide adds the command, the
 requested sizes and labels, the allocation and the Spark applications.
 
 With --submission, the owner or an operator sees what was submitted instead: the
@@ -53,8 +53,7 @@ Values that look like passwords are masked.
 
 func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
 	job, err := c.Job(ctx, api.JobRequest{ID: text})
-	doing := sparkProgress(ctx, c, progressOf(job))
-	return job, func(w io.Writer) error { return printJob(w, job, doing) }, err
+	return job, func(w io.Writer) error { return printJob(w, job, sparkProgress(ctx, c, progressOf(job))) }, err
 }
 
 // JobURLView is the JSON output of `hearth job show --url`.

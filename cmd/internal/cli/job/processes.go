@@ -34,9 +34,6 @@ func processTable(w io.Writer, job api.JobView, title string, list []api.Executo
 		if e.Terminal && e.ExitCode >= 0 {
 			exitCode = strconv.Itoa(e.ExitCode)
 		}
-		if e.Cause == api.CauseReleased && !cmdutil.IsWide(w) {
-			e.Reason = ""
-		}
 		cores, memory := usedBy(e)
 		t.Row(id, index, e.ShownState(), workerCell(w, e), usedOf(cores, strconv.Itoa(e.Cores)),
 			usedOf(memory, cmdutil.Size(e.MemoryMiB)), cmdutil.UsedSize(e.Used.DiskMiB), unlessZero(e.PID),
