@@ -93,6 +93,7 @@ linters:
             - "!**/test/support/testca/*.go"
             - "!**/test/support/testcgroup/*.go"
             - "!**/test/support/enumtest/*.go"
+            - "!**/test/support/openapitest/*.go"
             - "!**/test/support/hungfile/*.go"
             - "!**/test/support/leaktest/*.go"
             - "!**/test/support/powercut/*.go"

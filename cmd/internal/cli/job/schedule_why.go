@@ -12,7 +12,7 @@ import (
 // What `hearth why` adds to the masters' explanation, if its argument is the name of a schedule.
 const (
 	whyScheduleCode  api.WhyCode = "SCHEDULE"
-	whyScheduleState             = "SCHEDULED"
+	whyScheduleState string      = "SCHEDULED"
 )
 
 // explainSchedule explains the caller's schedule, in the form for one that has no run on record.
