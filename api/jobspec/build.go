@@ -113,7 +113,8 @@ func (b *builder) kind() model.Kind {
 	}
 	b.rejectIfSet("requires "+b.name("deploy_mode")+" cluster", "supervise")
 	if b.in.GetService() {
-		b.rejectIfSet("does not apply to a service, which never finishes; remove it or "+b.name("service"), "completions")
+		b.rejectIfSet("does not apply to a service, which never finishes; remove it or "+b.name("service"),
+			"completions")
 		return model.KindService
 	}
 	return model.KindBatch
