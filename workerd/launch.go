@@ -62,6 +62,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).recordBlocks, cleanUp: launcher.RemoveBlocks},
 		{run: (*launching).placeArtifacts, cleanUp: launcher.RemoveArtifacts},
 		{run: (*launching).placeSecrets, cleanUp: launcher.RemoveSecrets},
+		{run: (*launching).extractProject},
 		{run: (*launching).assignToUser}, // no later step may write to the directory
 		{run: (*launching).archiveOutput},
 		{run: (*launching).renewLease},
@@ -386,6 +387,10 @@ func (l *launching) prepareDirectory(context.Context) (err error) {
 func (l *launching) recordBlocks(context.Context) error { return l.launcher.RecordBlocks(l.request) }
 
 func (l *launching) placeArtifacts(context.Context) error { return l.stager.PlaceArtifacts(l.request) }
+
+func (l *launching) extractProject(ctx context.Context) error {
+	return launcher.ExtractProject(ctx, l.request, &l.start)
+}
 
 func (l *launching) assignToUser(context.Context) error {
 	return l.launcher.Assign(l.request, l.user, &l.start)

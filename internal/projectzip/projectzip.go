@@ -1,0 +1,129 @@
+// Package projectzip defines the zip file in which a user's directory travels with a job, and extracts it (ADR 0045).
+package projectzip
+
+import (
+	"archive/zip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"strings"
+)
+
+const (
+	// Name is the artifact that a worker extracts into the directory of a process.
+	Name = ".hearth-project.zip"
+	// SparkAlias is the directory into which Spark extracts the archive on an executor.
+	SparkAlias = ".hearth-project"
+	// SupportDir holds what Hearth adds to the user's files. Python finds the project if this is in PYTHONPATH.
+	SupportDir = ".hearth"
+
+	// MaxEntries limits the number of files and directories.
+	MaxEntries = 50_000
+	// MaxBytes limits the total size after extraction.
+	MaxBytes = 4 << 30
+
+	maxNameBytes = 1024
+	// maxIndexBytes limits the zip file's central directory, which package zip keeps in memory.
+	maxIndexBytes = 16 << 20
+)
+
+var reserved = regexp.MustCompile(`^(\.hearth-[^/]*|std(out|err)(\.\d[^/]*)?|hearth-resources\.json)(/|$)`)
+
+// Reserved reports whether a worker uses this path in the directory of a process.
+func Reserved(name string) bool { return reserved.MatchString(name) }
+
+// Extract unpacks the file Name in dir, to which no other process may have access yet. A file that already exists is
+// kept. The archive is not trusted: it can create only regular files and directories, within the limits above.
+func Extract(ctx context.Context, dir string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	file, err := root.Open(Name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	entries, err := readIndex(file)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := extractEntry(root, entry); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// readIndex returns the entries of an archive if all are valid.
+func readIndex(file *os.File) ([]*zip.File, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	source := &limitedReaderAt{file: file, left: maxIndexBytes}
+	archive, err := zip.NewReader(source, info.Size())
+	if err != nil {
+		return nil, err
+	}
+	if len(archive.File) > MaxEntries {
+		return nil, errTooLarge
+	}
+	source.left = info.Size() // entries that overlap would read more
+	left := uint64(MaxBytes)
+	for _, entry := range archive.File {
+		name := strings.TrimSuffix(entry.Name, "/")
+		if !fs.ValidPath(name) || len(name) > maxNameBytes || Reserved(name) {
+			return nil, fmt.Errorf("the name %.100q is not allowed", name)
+		}
+		if entry.UncompressedSize64 > left { // package zip reads no more than this size
+			return nil, errTooLarge
+		}
+		left -= entry.UncompressedSize64
+	}
+	return archive.File, nil
+}
+
+// extractEntry creates no parents, so that MaxEntries also limits the directories.
+func extractEntry(root *os.Root, entry *zip.File) error {
+	if dir, ok := strings.CutSuffix(entry.Name, "/"); ok {
+		return root.Mkdir(dir, 0o700)
+	}
+	in, err := entry.Open()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.Close() }()
+	out, err := root.OpenFile(entry.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600|entry.Mode()&0o100)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, io.LimitReader(in, MaxBytes))
+	return errors.Join(err, out.Close())
+}
+
+var errTooLarge = fmt.Errorf("a project may have at most %d files and %d GiB", MaxEntries, MaxBytes>>30)
+
+// limitedReaderAt fails once it has read a total of left bytes.
+type limitedReaderAt struct {
+	file io.ReaderAt
+	left int64
+}
+
+func (r *limitedReaderAt) ReadAt(p []byte, offset int64) (int, error) {
+	if r.left < 0 {
+		return 0, errTooLarge
+	}
+	n, err := r.file.ReadAt(p, offset)
+	r.left -= int64(n)
+	return n, err
+}
