@@ -5,6 +5,7 @@
 //     allocation. It also reports a driver's progress and marks Spark's routine log records. It is
 //     committed as [AgentJar].
 //   - driver: the main class of a cluster-mode driver, and the plugin for its event log.
+//   - python: the module whose connect() returns a job's own Spark session.
 //   - server: the main classes of Spark Connect servers and History Servers.
 //   - shuffle: the main class of the external shuffle service.
 //   - startup: the programs that make Spark start faster.

@@ -8,7 +8,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-//go:embed agent/agent.jar driver server shuffle startup
+//go:embed agent/agent.jar driver python server shuffle startup
 var embedded embed.FS
 
 // Compiler is the main class of Janino, the Java compiler that ships with Spark. Its arguments are a source
@@ -72,6 +72,11 @@ func (c Class) Source(release string) model.File {
 		imports = strings.ReplaceAll(imports, "import jakarta.servlet.", "import javax.servlet.")
 	}
 	return model.File{Name: name, Mode: 0o600, Data: []byte(imports + classes)}
+}
+
+// PythonClient returns the module hearth_spark for the Python of a Spark process, as a file for its working directory.
+func PythonClient() model.File {
+	return model.File{Name: ".hearth-python/hearth_spark.py", Mode: 0o600, Data: read("python/hearth_spark.py")}
 }
 
 // BytecodeScript compiles PySpark when it is run as a program, and loads the result when it is imported.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
@@ -61,12 +62,18 @@ func (in *Installation) CreateBytecode(ctx context.Context, dir string, configur
 // The log cannot show that, because programs also print the tracebacks of errors that they catch.
 const NoExceptionFile = ".hearth-no-exception"
 
-// useBytecode appends the result of CreateBytecode to the PYTHONPATH of a process.
-func (in *Installation) useBytecode(env Env, path string) {
+// setPythonPath surrounds the PYTHONPATH of a process with Hearth's entries. The first two find a project that Spark
+// extracts later: that of a Connect session, in whose directory its Python starts, or else that of the job.
+func (in *Installation) setPythonPath(env Env, paths Paths) {
 	own, ok := env["PYTHONPATH"]
 	if !ok {
 		own = in.Env["PYTHONPATH"]
 	}
-	env["PYTHONPATH"] = strings.TrimPrefix(own+":"+path, ":")
-	env["_HEARTH_NO_EXCEPTION_FILE"] = NoExceptionFile
+	project := filepath.Join(projectzip.SparkAlias, projectzip.SupportDir)
+	client := filepath.Join(paths.Dir, filepath.Dir(jvm.PythonClient().Name))
+	entries := []string{project, filepath.Join(paths.Dir, project), own, client, paths.Bytecode}
+	env["PYTHONPATH"] = strings.Join(slices.DeleteFunc(entries, func(entry string) bool { return entry == "" }), ":")
+	if paths.Bytecode != "" {
+		env["_HEARTH_NO_EXCEPTION_FILE"] = NoExceptionFile
+	}
 }

@@ -87,10 +87,9 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	if err != nil {
 		return Process{}, err
 	}
-	if paths.Bytecode != "" {
-		in.useBytecode(p.Env, paths.Bytecode)
-	}
+	in.setPythonPath(p.Env, paths)
 	p.Files = append(slices.Clip(p.Files), model.File{Name: jvm.AgentJarName, Mode: 0o600, Data: jvm.AgentJar()})
+	p.Files = append(p.Files, jvm.PythonClient())
 	p.Env["SPARK_HOME"] = in.Home
 	in.nameHost(p.Env, node)
 	p.Env[logVar+"STDOUT"], p.Env[logVar+"STDERR"] = paths.LogURL+"/stdout", paths.LogURL+"/stderr"

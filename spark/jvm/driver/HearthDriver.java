@@ -23,7 +23,7 @@ import scala.Tuple4;
 /**
  * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with four
  * additions: it prepares the working directory, the application reads the deploy mode "cluster", it
- * adds the plugins HearthEventLog and HearthProgress, and it installs HearthLogMarker.
+ * adds Hearth's plugins, and it installs HearthLogMarker.
  */
 public class HearthDriver extends SparkSubmit {
   /** Holds the downloads that must not appear in the working directory. */
@@ -96,8 +96,13 @@ public class HearthDriver extends SparkSubmit {
     if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
       conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
     }
+    File project = new File(".hearth-project.zip"); // see package projectzip
+    if (project.exists()) {
+      String own = conf.get("spark.archives", "");
+      conf.set("spark.archives", project.toURI() + "#.hearth-project," + own);
+    }
     String plugins = "spark.plugins.defaultList";
-    conf.set(plugins, "HearthProgress," + conf.get(plugins, ""));
+    conf.set(plugins, "HearthProgress,HearthDifferences," + conf.get(plugins, ""));
     try {
       addPlugin("HearthEventLog", ".hearth-event-log.java", conf);
     } catch (Exception e) {

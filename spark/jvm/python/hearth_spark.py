@@ -1,0 +1,62 @@
+"""Stands in for the package hearth_spark inside a Spark job, so that a notebook's opening lines work there too."""
+import os
+import sys
+from importlib.machinery import PathFinder
+from importlib.util import module_from_spec
+
+
+class HearthError(Exception):
+    pass
+
+
+def connect(*, conf=None, **arguments):
+    """Returns the job's own Spark session. The submission has already decided everything but conf."""
+    from pyspark.sql import SparkSession
+
+    builder = SparkSession.builder
+    for name, value in (conf or {}).items():
+        if isinstance(value, (list, tuple)):
+            value = ",".join(map(str, value))
+        if value is not None:
+            builder = builder.config(name, str(value).lower() if isinstance(value, bool) else str(value))
+    spark = builder.getOrCreate()
+    flags = _missing_flags(spark, arguments)
+    if flags:
+        print(
+            "WARNING: Hearth: in a job, connect() returns the job's own session and applies only conf; "
+            "to get its other arguments, submit with " + " ".join(flags),
+            file=sys.stderr,
+        )
+    return spark
+
+
+def _missing_flags(spark, arguments):
+    def setting(name):
+        return spark.sparkContext.getConf().get(name, "")
+
+    applied = {
+        "project": "#.hearth-project" in setting("spark.archives"),
+        "requirements": "VIRTUAL_ENV" in os.environ,
+        "python": sys.version.startswith(str(arguments.get("python"))),
+        "queue": arguments.get("queue") == setting("spark.executorEnv.HEARTH_QUEUE"),
+    }
+    flags = ["--%s %s" % (name, arguments[name]) for name in applied if arguments.get(name) and not applied[name]]
+    secrets = ["%s=%s" % pair for pair in (arguments.get("secrets") or {}).items()]
+    passed = setting("spark.executorEnv.HEARTH_SECRETS").split(",")
+    return flags + ["--secret " + secret for secret in secrets if secret not in passed]
+
+
+def __getattr__(name):
+    raise AttributeError("inside a job, hearth_spark has connect() but not %s; call that from your own machine" % name)
+
+
+def _prefer_installed_package():
+    """Keeps the other functions of a package that the operator has installed on the host."""
+    spec = PathFinder.find_spec(__name__, [path for path in sys.path if path != os.path.dirname(__file__)])
+    if spec and spec.origin:
+        sys.modules[__name__] = package = module_from_spec(spec)
+        spec.loader.exec_module(package)
+        package.connect = connect
+
+
+_prefer_installed_package()
