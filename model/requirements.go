@@ -136,7 +136,7 @@ var (
 )
 
 const relativePathProblem = "workers cannot read a relative path; " +
-	"pass the project's directory as --requirements, or use a URL or an absolute path on the workers"
+	"pass the project's directory as --project, or use a URL or an absolute path on the workers"
 
 // checkRequirement rejects a line that no worker could install.
 func checkRequirement(line string) error {

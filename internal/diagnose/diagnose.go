@@ -19,12 +19,17 @@ type Finding struct {
 	Executor, Host string
 	// Caught is set if the program handled the error, so it may not be why the program ended.
 	Caught bool
+	// Cell is the number of the code cell in which a notebook failed.
+	Cell string
 }
 
 // String formats f as "a task failed in executor 0 on HOST: CAUSE; REMEDY: QUOTE", without the empty parts. Only
 // the masters can say what failed first, because a log's tail has neither all failures nor their order.
 func (f Finding) String() string {
 	var parts []string
+	if f.Cell != "" {
+		parts = append(parts, "cell ["+f.Cell+"] of the notebook failed")
+	}
 	if f.Caught {
 		parts = append(parts, "the last error that the program caught")
 	}
@@ -74,7 +79,17 @@ func Program(l Logs) Finding {
 // Driver diagnoses a failed Spark driver from the tails of its logs. It blames an executor only if a task
 // failed with the error that ended the driver, since a job survives most failed tasks.
 func Driver(l Logs) Finding {
-	l = l.plain()
+	f := driverError(l.plain())
+	if m := failedCell.FindStringSubmatch(l.Stdout); m != nil {
+		f.Cell = m[1]
+	}
+	return f
+}
+
+// failedCell matches the frame that the runner of a notebook puts into its traceback.
+var failedCell = regexp.MustCompile(`(?m)^  Notebook ".*", cell \[(\d{1,5})\]$`)
+
+func driverError(l Logs) Finding {
 	r, quote := classify(fatalError(l))
 	const maxTasks = 64 // bounds the work for a hostile log
 	for _, log := range []string{l.Stderr, l.Stdout} {

@@ -113,9 +113,9 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 	},
 	{
 		pattern:  regexp.MustCompile(`(ModuleNotFound|Import)Error: No module named.*|\S+ >= \S+ must be installed`),
-		cause:    MissingModule,
-		executor: "add it with --requirements FILE, or send your project with --requirements DIR",
-		program:  "add it with --requirements FILE, or send your project with --requirements DIR",
+		cause:    "a Python module is missing",
+		executor: "add it with --requirements FILE, or send your project with --project DIR",
+		program:  "add it with --requirements FILE, or send your project with --project DIR",
 	},
 	{
 		pattern:  regexp.MustCompile(`Python in worker has different version.*? in driver:? [\d.]+`),
@@ -278,9 +278,6 @@ const (
 	// signalBase plus a signal's number is the exit code with which shells and Java report the signal.
 	signalBase = 128
 )
-
-// MissingModule is the cause of a failed import in Python.
-const MissingModule = "a Python module is missing"
 
 // BuiltinException returns the name of the common Python exception that f quotes, or "". Like Cause, the name is a
 // constant. These exceptions have no rules, because they have no general remedy and a quote already names them.

@@ -19,7 +19,7 @@ func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
 	const task = "Exception in task 0.0\nLost task 0.0 in stage 0.0 (TID 0) (sesame executor 0): \n"
 	const spark = "pyspark.errors.exceptions.captured.AnalysisException: "
 	for line, want := range map[string]string{
-		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements FILE, or send your project with --requirements DIR",
+		"ModuleNotFoundError: No module named 'sesame'": "a Python module is missing; add it with --requirements FILE, or send your project with --project DIR",
 		"ValueError: sesame":                            "ValueError; see `hearth logs REF`",
 		"AssertionError":                                "AssertionError; see `hearth logs REF`",
 		"sesameError: x":                                "see `hearth logs REF`",

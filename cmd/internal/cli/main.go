@@ -32,6 +32,7 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 		return cmdutil.ExitUsage
 	}
 	s = s.ForCommand()
+	s.Args = args
 	root := Tree(s) //nolint:contextcheck // commands get the context from ExecuteContext
 	root.SetArgs(args)
 	var helpErr error // cobra's help function cannot return one
@@ -132,6 +133,7 @@ func addCommands(root *cobra.Command, s cmdutil.Streams, host hostCommands) {
 		operator.NewStatus(s), operator.NewLogin(s))
 	group("jobs", "More commands for your jobs:",
 		job.NewWait(s), job.NewRerun(s), job.NewSchedule(s), operator.NewSecret(s), run, job.NewUsage(s),
+		job.NewProject(s),
 		operator.NewLogout(s))
 	group("operate", "Run a cluster:",
 		host.dev, host.demo, cluster, host.master, host.worker, operator.NewQueue(s),

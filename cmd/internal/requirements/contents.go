@@ -2,6 +2,7 @@ package requirements
 
 import (
 	"archive/zip"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -12,22 +13,19 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/model"
 )
 
 // maxNamedFiles bounds the files that a warning lists.
 const maxNamedFiles = 3
 
-var (
-	// privateFile matches what a build backend takes if it lies inside a package, but what must stay on this machine.
-	privateFile = regexp.MustCompile(`(^|/)([^/]*\.env|\.env\.[^/]*|\.envrc|\.git|\.venv)(/|$)`)
-	// notData matches the files of a package that its code does not read.
-	notData = regexp.MustCompile(`(^|/)(\.|tests?/)|\.(py[cix]?|pxd|so|c|h|cpp|md|typed)$`)
-)
+// notData matches the files of a package that its code does not read.
+var notData = regexp.MustCompile(`(^|/)(\.|tests?/)|\.(py[cix]?|pxd|so|c|h|cpp|md|typed|env)$`)
 
 // packageDir returns the source of a directory at the top of a project's wheel, or "".
-func packageDir(project, top string) string {
-	for _, dir := range []string{filepath.Join(project, "src", top), filepath.Join(project, top)} {
+func packageDir(source, top string) string {
+	for _, dir := range []string{filepath.Join(source, "src", top), filepath.Join(source, top)} {
 		if dir, err := filepath.EvalSymlinks(dir); err == nil {
 			return dir
 		}
@@ -35,39 +33,52 @@ func packageDir(project, top string) string {
 	return ""
 }
 
-// linksOutside reports whether a file of a wheel is no module, and lies outside its package. Some build backends follow
-// symbolic links, such as one to a directory with data.
-func linksOutside(project, name string) bool {
-	top, rest, _ := strings.Cut(name, "/")
-	dir := packageDir(project, top)
-	if dir == "" || rest == "" || path.Ext(name) == ".py" {
-		return false
+// privateFiles returns the files in a package's wheel that must stay on this machine.
+func (r *Reader) privateFiles(ctx context.Context, p project.Package, wheel *zip.Reader) (_ []string, err error) {
+	rules, inProject := r.Project, false
+	if rules != nil {
+		_, inProject = rules.Find(p.Dir)
 	}
-	target, err := filepath.EvalSymlinks(filepath.Join(dir, rest))
-	return err == nil && !strings.HasPrefix(target, dir+"/")
+	if !inProject {
+		rules, err = project.NewRules(ctx, p.Dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var private []string
+	for _, entry := range wheel.File {
+		if fs.ValidPath(entry.Name) && rules.CheckBuilt(p, entry.Name) != "" {
+			private = append(private, entry.Name)
+		}
+	}
+	if inProject { // its listing names the private files, and has the undeclared ones
+		return private, nil
+	}
+	if len(private) > 0 {
+		r.Warn("not sending %s, because what Git ignores, well-known key files and links to other data stay on this "+
+			"machine; use --secret, or copy the data into the package", model.JoinFirst(private, maxNamedFiles))
+	}
+	if missing := undeclaredData(p.Dir, wheel); len(missing) > 0 {
+		r.Warn("setuptools has left %s out of the package; if the job reads that, list it as package-data",
+			model.JoinFirst(missing, maxNamedFiles))
+	}
+	return private, nil
 }
 
-// copyWithoutPrivateFiles copies the wheel that was built from a project.
-func (r *Reader) copyWithoutPrivateFiles(project, from, to string) (err error) {
-	in, err := zip.OpenReader(from)
+// copyWithoutPrivateFiles copies the wheel of a package.
+func (r *Reader) copyWithoutPrivateFiles(ctx context.Context, p project.Package, to string) (err error) {
+	in, err := zip.OpenReader(p.Wheel)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	var private []string
+	private, err := r.privateFiles(ctx, p, &in.Reader)
+	if err != nil {
+		return err
+	}
 	omitted := map[string]bool{}
-	for _, entry := range in.File {
-		if privateFile.MatchString(entry.Name) || linksOutside(project, entry.Name) {
-			private, omitted[entry.Name] = append(private, entry.Name), true
-		}
-	}
-	if len(private) > 0 {
-		r.Warn("not sending %s, because files with passwords and links to data outside a package stay on this "+
-			"machine; use --secret, or copy the data into the package", model.JoinFirst(private, maxNamedFiles))
-	}
-	if missing := undeclaredData(project, in); len(missing) > 0 {
-		r.Warn("setuptools has left %s out of the package; if the job reads that, list it as package-data",
-			model.JoinFirst(missing, maxNamedFiles))
+	for _, name := range private {
+		omitted[name] = true
 	}
 	file, err := os.Create(to)
 	if err != nil {
@@ -107,16 +118,16 @@ func copyRecord(out *zip.Writer, in fs.FS, name string, omitted map[string]bool)
 
 // undeclaredData returns the data files that a wheel from setuptools lacks. Unlike other backends, it takes only those
 // that the project declares, and an editable installation hides that from the user.
-func undeclaredData(project string, wheel fs.FS) (missing []string) {
+func undeclaredData(source string, wheel fs.FS) (missing []string) {
 	lists, _ := fs.Glob(wheel, "*.dist-info/top_level.txt") // only setuptools writes it
 	if len(lists) == 0 {
 		return nil
 	}
 	packages, _ := fs.ReadFile(wheel, lists[0])
 	for top := range strings.FieldsSeq(string(packages)) {
-		_ = fs.WalkDir(os.DirFS(packageDir(project, top)), ".", func(name string, entry fs.DirEntry, err error) error {
+		_ = fs.WalkDir(os.DirFS(packageDir(source, top)), ".", func(name string, entry fs.DirEntry, err error) error {
 			name = path.Join(top, name)
-			if err != nil || entry.IsDir() || notData.MatchString(name) || privateFile.MatchString(name) {
+			if err != nil || entry.IsDir() || notData.MatchString(name) {
 				return err
 			}
 			if _, err := fs.Stat(wheel, name); err != nil {

@@ -41,7 +41,7 @@ func parseLocal(line string) (*localPackage, error) {
 	}
 	p := &localPackage{marker: m[3]}
 	p.name, p.extras = nameAndExtras(m[1])
-	path, extras := cutExtras(m[2])
+	path, extras := CutExtras(m[2])
 	p.path, p.extras = path, append(p.extras, extras...)
 	if u, err := url.Parse(path); err == nil && u.Scheme == "file" {
 		fragment, _ := url.ParseQuery(u.Fragment)

@@ -95,9 +95,8 @@ func (r *Reader) addProject(ctx context.Context, p localPackage) (lines []string
 		if own == nil {
 			return nil, err
 		}
-	} else if project.Tool.UV["workspace"] == nil {
-		r.Warn("%s is not a package, so the job gets only its dependencies; "+
-			"to send its modules too, give it a [build-system] as `uv init --package` does", p.path)
+	} else if project.Tool.UV["workspace"] == nil && r.Project == nil {
+		r.Warn("%s is not a package, so the job gets only its dependencies; to send its modules, use --project", p.path)
 	}
 	root := p.path
 	if project.Project.Name != "" { // otherwise uv would find an unrelated project in a parent directory

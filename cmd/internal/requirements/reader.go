@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -31,6 +33,8 @@ type Environment struct {
 	model.Python
 	// Wheels must be uploaded before the job is submitted. They exist until Reader.Close.
 	Wheels []client.LocalFile
+	// Packages belong in the archive of Reader.Project. They exist for as long as Wheels.
+	Packages []project.Package
 }
 
 // Reader reads one environment. It runs uv for projects, and so the code of their build backends. It is not safe for
@@ -38,32 +42,47 @@ type Environment struct {
 type Reader struct {
 	Env  []string // of uv
 	Warn func(format string, args ...any)
+	// Project is set if a project's archive is sent too. Packages in local directories then travel in that archive, so
+	// that an edit does not change the environment.
+	Project *project.Rules
 
 	temp    string   // holds the wheels that were built
 	wheels  []*wheel // to upload
 	version string   // of Python, from the first project that names one
 
 	dir    string          // from which uv would search for its configuration
+	base   string          // of the relative packages in a requirements file; empty for the current directory
 	script string          // the absolute path of the file with inline
 	inline *uvTable        // the settings in a script
 	locked map[string]bool // the lines whose source a lock has chosen
 }
 
-// Read returns the environment of a requirements file, a pylock.toml or a project. A project is named by its directory,
-// which extras may follow as in ".[ml]", or by its pyproject.toml or lock file.
+// Read returns the environment of a requirements file or a pylock.toml.
 func (r *Reader) Read(ctx context.Context, location string) (Environment, error) {
+	dir, _ := CutExtras(location)
 	if slices.Contains([]string{projectFile, uvLock, poetryLock}, filepath.Base(location)) {
-		location = filepath.Dir(location)
+		dir = filepath.Dir(location)
 	}
-	dir, extras := cutExtras(location)
-	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		r.dir = filepath.Dir(location)
-		return r.readFile(ctx, location)
+	if info, err := os.Stat(dir); err == nil && info.IsDir() {
+		return Environment{}, fmt.Errorf("%s is not a requirements file; for a project, use --project %s", location, dir)
 	}
+	r.dir = filepath.Dir(location)
+	return r.readFile(ctx, location)
+}
+
+// ReadProject returns the environment of a directory, which extras may follow as in ".[ml]". It is the zero value if
+// the directory declares no dependencies.
+func (r *Reader) ReadProject(ctx context.Context, location string) (Environment, error) {
+	dir, extras := CutExtras(location)
 	r.dir = dir
 	list := filepath.Join(dir, "requirements.txt")
 	if exists(list) && !isProject(dir) {
+		r.base, r.version = dir, versionInUse(dir)
 		return r.readFile(ctx, list)
+	}
+	if !isProject(dir) {
+		r.warnOfOtherLists(dir)
+		return Environment{}, nil
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -74,9 +93,34 @@ func (r *Reader) Read(ctx context.Context, location string) (Environment, error)
 		return Environment{}, err
 	}
 	if len(lines) == 0 && exists(list) { // the project names its dependencies only there
+		r.base = dir
 		return r.readFile(ctx, list)
 	}
 	return r.finish(ctx, lines)
+}
+
+func (r *Reader) warnOfOtherLists(dir string) {
+	for _, name := range []string{"Pipfile", "environment.yml", "environment.yaml", "pixi.toml"} {
+		if exists(filepath.Join(dir, name)) {
+			r.Warn("the job does not get the libraries in %s; list them in requirements.txt or %s", name, projectFile)
+		}
+	}
+}
+
+// pinnedPySpark captures the series in a requirement, and in the name of an installed package's metadata.
+var pinnedPySpark = regexp.MustCompile(`(?im)(?:^|[ /])pyspark(?:[-_]client)?(?:\[.*\])?\s*\(?(?:[=~]=|-)\s*(\d+\.\d+)`)
+
+// PySpark returns the series of PySpark with which the user runs the code of env, such as 3.5, or "" if that is open.
+func (r *Reader) PySpark(env Environment) string {
+	text := env.Requirements
+	if r.Project != nil {
+		installed, _ := fs.Glob(os.DirFS(r.Project.Dir()), ".venv/lib/*/site-packages/pyspark*.dist-info")
+		text = strings.Join(append(installed, text), "\n")
+	}
+	if m := pinnedPySpark.FindStringSubmatch(text); m != nil {
+		return m[1]
+	}
+	return ""
 }
 
 func (r *Reader) readFile(ctx context.Context, location string) (Environment, error) {
@@ -88,10 +132,9 @@ func (r *Reader) readFile(ctx context.Context, location string) (Environment, er
 		return Environment{Python: model.Python{Requirements: foreignWheel.ReplaceAllString(text, "")}}, nil
 	}
 	if filepath.Ext(location) == ".toml" {
-		return Environment{}, fmt.Errorf("%s is neither a %s nor a pylock.toml; "+
-			"name a project's directory or a requirements file", location, projectFile)
+		return Environment{}, fmt.Errorf("%s is not a pylock.toml; name a requirements file, or use --project", location)
 	}
-	lines, err := requirementsFile{reader: r, location: location}.expand(ctx, text)
+	lines, err := requirementsFile{reader: r, location: location, base: r.base}.expand(ctx, text)
 	if err != nil {
 		return Environment{}, err
 	}
@@ -127,6 +170,14 @@ func (r *Reader) finish(ctx context.Context, lines []string) (Environment, error
 	}
 	env := Environment{Python: model.Python{Version: r.version}}
 	for _, w := range r.wheels {
+		inArchive := r.Project != nil && isProject(w.source)
+		if inArchive {
+			env.Packages = append(env.Packages, project.Package{Dir: w.source, Wheel: w.local.Path})
+		}
+		if inArchive && w.plain { // a library may depend on it, and must not get a stranger's package of that name
+			kept = append(kept, model.OverrideOption+" "+withMarker(normalize(w.Package()), never))
+			continue
+		}
 		env.Wheels = append(env.Wheels, w.local)
 		env.Requirements += w.String() + "\n"
 	}
@@ -143,8 +194,8 @@ func (r *Reader) Close() {
 	r.temp = ""
 }
 
-// tempDir creates a directory that lasts until Close.
-func (r *Reader) tempDir() (dir string, err error) {
+// TempDir creates a directory that lasts until Close.
+func (r *Reader) TempDir() (dir string, err error) {
 	if r.temp == "" {
 		r.temp, err = os.MkdirTemp("", "hearth-wheels-")
 		if err != nil {
@@ -163,8 +214,8 @@ func nameAndExtras(line string) (name string, extras []string) {
 	return normalize(m[1]), splitExtras(m[2])
 }
 
-// cutExtras splits a path such as "lib[a,b]".
-func cutExtras(location string) (path string, extras []string) {
+// CutExtras splits a path such as "lib[a,b]", unless a file has that name.
+func CutExtras(location string) (path string, extras []string) {
 	open := strings.LastIndex(location, "[")
 	if open < 0 || !strings.HasSuffix(location, "]") || exists(location) {
 		return location, nil

@@ -59,7 +59,7 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 		"our own wheel":          {files{"r": "a\nhearth_spark==0.1\nhearth-spark @ file:///Users/ann/h.whl"}, "r", "||a"},
 		"no package":             {files{projectFile: project}, ".", ">=3.10,<4||a>1"},
 		"its extra":              {files{projectFile: project + "optional-dependencies = {x=['b'], y=['c']}"}, ".[x]", ">=3.10,<4||a>1\nb ; python_version >= '3'"},
-		"pinned Python":          {files{projectFile: project, ".python-version": "3.12.4\n"}, projectFile, "3.12||a>1"},
+		"pinned Python":          {files{projectFile: project, ".python-version": "3.12.4\n"}, ".", "3.12||a>1"},
 		"Python of .venv":        {files{projectFile: project, ".venv/pyvenv.cfg": "uv = 0.13\nversion_info = 3.13.1"}, ".", "3.13||a>1"},
 		"editable by name":       {files{"sub/" + projectFile: project, "r": "-e sub"}, "r", ">=3.10,<4||a>1"},
 		"only settings of tools": {files{projectFile: "[tool.ruff]", "requirements.txt": "c"}, ".", "||c"},
@@ -81,10 +81,11 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 			files{projectFile: "[project]\ndependencies = ['lib @ file:lib']", "lib/" + projectFile: "[tool.uv.sources]\na = {index = 'corp'}"},
 			".", "run `uv lock`",
 		},
-		"no project":     {nil, ".", "has no Python project"},
-		"broken project": {files{projectFile: "[project"}, ".", "pyproject.toml: toml: line 1"},
-		"script":         {files{"a.py": script}, "a.py", ">=3.12||a"},
-		"broken script":  {files{"a.py": "# /// script\n# dependencies = 'a'\n# ///"}, "a.py", "`# /// script` of a.py"},
+		"no project":          {files{"r": "-e ."}, "r", "has no Python project"},
+		"a project as a file": {files{projectFile: project}, projectFile, "use --project ."},
+		"broken project":      {files{projectFile: "[project"}, ".", "pyproject.toml: toml: line 1"},
+		"script":              {files{"a.py": script}, "a.py", ">=3.12||a"},
+		"broken script":       {files{"a.py": "# /// script\n# dependencies = 'a'\n# ///"}, "a.py", "`# /// script` of a.py"},
 		"poetry.lock": {
 			files{projectFile: project, poetryLock: poetry},
 			".",
@@ -104,6 +105,8 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 			read := r.Read
 			if HasInlineMetadata(tc.read) {
 				read = r.ReadScript
+			} else if strings.HasPrefix(tc.read, ".") {
+				read = r.ReadProject
 			}
 			env, err := read(t.Context(), tc.read)
 			if err != nil {

@@ -13,8 +13,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -26,6 +28,7 @@ type wheel struct {
 	model.Wheel
 	source   string // the path of its localPackage
 	local    client.LocalFile
+	plain    bool            // it has only files that any Python can import where they are, so it needs no installer
 	requires []string        // Requires-Dist
 	python   string          // Requires-Python
 	extras   []string        // Provides-Extra, normalized
@@ -59,6 +62,8 @@ func (r *Reader) addWheel(ctx context.Context, p localPackage) (*wheel, error) {
 			"name a wheel that was built for Linux, or the package's Git URL, which workers build", p.path, foreign)
 	}
 	w := &wheel{source: p.path, expanded: map[string]bool{}}
+	isData := func(f *zip.File) bool { return strings.Contains(f.Name, ".data/") }
+	w.plain = strings.HasSuffix(file, "-any.whl") && !slices.ContainsFunc(archive.File, isData)
 	w.local, err = client.HashFile(file)
 	if err := errors.Join(err, w.readMetadata(archive)); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.path, err)
@@ -182,7 +187,7 @@ func withMarker(line, marker string) string {
 // build returns the path of a package's wheel. The same sources give the same bytes, so that masters, workers and
 // Connect servers recognize a project that has not changed.
 func (r *Reader) build(ctx context.Context, p localPackage) (string, error) {
-	dir, err := r.tempDir()
+	dir, err := r.TempDir()
 	if err != nil {
 		return "", err
 	}
@@ -202,6 +207,7 @@ func (r *Reader) build(ctx context.Context, p localPackage) (string, error) {
 		workDir = dir
 	}
 	const earliestZipTime = "SOURCE_DATE_EPOCH=315532800"
+	began := time.Now()
 	if _, err := r.uv(ctx, workDir, args, earliestZipTime, "DIST_EXTRA_CONFIG="+setuptools); err != nil {
 		return "", fmt.Errorf("build %s: %w", p.path, err)
 	}
@@ -209,6 +215,10 @@ func (r *Reader) build(ctx context.Context, p localPackage) (string, error) {
 	if len(built) != 1 {
 		return "", fmt.Errorf("build %s: `uv build --wheel` has written %d wheels instead of one", p.path, len(built))
 	}
+	result := project.Package{Dir: workDir, Wheel: filepath.Join(out, built[0]), Built: began}
+	if workDir == dir {
+		return result.Wheel, nil
+	}
 	file := filepath.Join(dir, built[0])
-	return file, r.copyWithoutPrivateFiles(p.path, filepath.Join(out, built[0]), file)
+	return file, r.copyWithoutPrivateFiles(ctx, result, file)
 }

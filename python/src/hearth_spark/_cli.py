@@ -5,7 +5,7 @@ import json
 import os
 import subprocess
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from importlib import metadata
 from pathlib import Path
@@ -53,6 +53,12 @@ def text(value: object) -> str:
     if isinstance(value, list | tuple):
         return ",".join(map(text, value))
     return str(value)
+
+
+def include_flags(include: Sequence[StrPath] | StrPath) -> list[str]:
+    """Turns one path or several into flags."""
+    paths = [include] if isinstance(include, str | os.PathLike) else include
+    return [f"--include={text(path)}" for path in paths]
 
 
 def secret_flags(secrets: Mapping[str, str] | None) -> list[str]:

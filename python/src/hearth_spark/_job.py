@@ -90,6 +90,9 @@ def submit(
     args: Sequence[object] = (),
     *,
     name: str | None = None,
+    module: bool = False,
+    project: StrPath | None = None,
+    include: Sequence[StrPath] = (),
     requirements: StrPath | None = None,
     python: str | None = None,
     packages: Sequence[str] | None = None,
@@ -106,10 +109,13 @@ def submit(
     in `packages=[]`, `secrets={}` or `conf={"spark.jars": []}`.
 
     Args:
-        application: A local Python file or jar, or a URL that the workers can read.
+        application: A local Python file, notebook or jar, or a URL that the workers can read.
         args: The application's arguments, which are converted with `str`.
         name: The job's name. The default is the file's name.
-        requirements: A project's directory, a requirements file or a `pylock.toml`.
+        module: Whether `application` is a module, as for `python -m`.
+        project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
+        include: Files or directories of the project to send although they are ignored or large.
+        requirements: A requirements file or a `pylock.toml`, instead of the project's dependencies.
         python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
@@ -129,7 +135,7 @@ def submit(
 
     Example:
         ```python
-        job = hearth_spark.submit("jobs/etl.py", ["2026-12-31"], requirements=".", secrets={"DB_PASSWORD": "shop-db"})
+        job = hearth_spark.submit("jobs/etl.py", ["2026-12-31"], project=".", secrets={"DB_PASSWORD": "shop-db"})
         job.wait()
         ```
     """
@@ -143,6 +149,8 @@ def submit(
     options = _cli.flags(
         detach=True,
         name=name,
+        module=module or None,
+        project=project,
         requirements=requirements,
         python=python,
         packages=packages,
@@ -150,6 +158,7 @@ def submit(
         conf=conf,
         queue=queue,
     )
+    options += _cli.include_flags(include)
     options += _cli.secret_flags(secrets)
     options += map(_cli.text, flags)
     chosen = choose(cluster)

@@ -28,7 +28,10 @@ class HearthSparkOperator(BaseOperator):
     Args:
         application: A Python file or jar on Airflow's worker, or a URL that Hearth's workers can read.
         args: The application's arguments.
-        requirements: A project's directory, a requirements file or a `pylock.toml`.
+        module: Whether `application` is a module, as for `python -m`.
+        project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
+        include: Files or directories of the project to send although they are ignored or large.
+        requirements: A requirements file or a `pylock.toml`, instead of the project's dependencies.
         python: A Python version such as `"3.12"`.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a Hearth secret.
@@ -48,6 +51,8 @@ class HearthSparkOperator(BaseOperator):
     template_fields = (
         "application",
         "args",
+        "project",
+        "include",
         "requirements",
         "python",
         "packages",
@@ -64,6 +69,9 @@ class HearthSparkOperator(BaseOperator):
         *,
         application: StrPath,
         args: Sequence[object] = (),
+        module: bool = False,
+        project: StrPath | None = None,
+        include: Sequence[StrPath] = (),
         requirements: StrPath | None = None,
         python: str | None = None,
         packages: Sequence[str] | None = None,
@@ -78,6 +86,9 @@ class HearthSparkOperator(BaseOperator):
         super().__init__(**kwargs)
         self.application = application
         self.args = args
+        self.module = module
+        self.project = project
+        self.include = include
         self.requirements = requirements
         self.python = python
         self.packages = packages
@@ -139,6 +150,9 @@ class HearthSparkOperator(BaseOperator):
         job = submit(
             self.application,
             self.args,
+            module=self.module,
+            project=self.project,
+            include=self.include,
             requirements=self.requirements,
             python=self.python,
             packages=self.packages,

@@ -26,7 +26,7 @@ func TestProject_Benchmark(t *testing.T) {
 		e2e.StartLogged(t, "shell", u.Env, "sh", "-ec", "mkdir -p ~/shop; cd ~/shop\n"+script, e2e.Binary).Succeed(t)
 		return float64(time.Since(began).Milliseconds())
 	}
-	const submit = `"$0" spark submit --follow --requirements . jobs/etl.py | grep "udf: $(cat src/shop/greeting.txt)"`
+	const submit = `"$0" spark submit --follow --project . jobs/etl.py | grep "udf: $(cat src/shop/greeting.txt)"`
 	timed(e2e.ProjectScript(t, "uv") + "uv add -q --no-sync pandas pyarrow")
 	r.Figure("first run", "ms", []float64{timed(submit)})
 	var pairs bench.Pairs

@@ -159,7 +159,7 @@ func TestPythonProject_ScriptsAndErrors(t *testing.T) {
 	p.shell(`echo 'import shop; shop.main()' | tee jobs/bare.py >jobs/local.py; uv add -q --script jobs/local.py .
 		printf '%s\n' '# /// script' '# requires-python = ">=3.9, <4"' '# dependencies = ["lib<2"]' '# ///' 'import lib' >jobs/inline.py
 		sed s/3.9,/3.99,/ jobs/inline.py >jobs/future.py`)
-	script("bare.py").WantCode(t, 1).WantStderr(t, "add --requirements .\n")
+	script("bare.py").WantCode(t, 1).WantStderr(t, "add --project .\n")
 	p.want(script("inline.py"), "lib 1.0")
 	p.want(script("local.py"), "hello 1st")
 	script("future.py").WantCode(t, 1).WantStderr(t, "3.99")

@@ -130,7 +130,7 @@ func (x *twoIndexes) check(t *testing.T, cases []sourceCase) {
 			runIn(t, dir, "sh", "-ec", sourceFunctions+tc.setUp)
 			x.status.Store(tc.status)
 			x.downloads.Store(0)
-			command := "submit --follow --retries 0 --file job.py " + cmp.Or(tc.flags, "--requirements .") + " -- python3 job.py"
+			command := "submit --follow --retries 0 --file job.py " + cmp.Or(tc.flags, "--project .") + " -- python3 job.py"
 			r := x.Run(t, strings.Fields(os.ExpandEnv(command))...)
 			if x.downloads.Load() > 0 && !tc.locksBoth {
 				t.Error("the stranger's package was downloaded")
@@ -157,15 +157,15 @@ func TestPythonSources_EveryWayToNameOne(t *testing.T) {
 	testtier.Long(t)
 	const extra, links = `need "--extra-index-url $PRIVATE" corp`, `need "--find-links $PRIVATE/corp/" corp`
 	const guide = `need "corp --index-url http://ann:\${TOKEN}@${PRIVATE#http://}" lib==2.0`
-	const password = "--requirements . -e UV_INDEX_OWN_USERNAME=ann -e UV_INDEX_OWN_PASSWORD=right"
+	const password = "--project . -e UV_INDEX_OWN_USERNAME=ann -e UV_INDEX_OWN_PASSWORD=right"
 	newTwoIndexes(t).check(t, []sourceCase{
 		{name: "extra index", setUp: extra},
 		{name: "extra index 403", setUp: extra, status: 403, fails: "403"},
 		{name: "extra index 500", setUp: extra, status: 500, fails: "500"},
 		{name: "extra index with a login page", setUp: extra, status: 200, fails: "no versions of corp"},
 		{name: "extra index down", setUp: "PRIVATE=http://" + testport.Unused(t).String() + "; " + extra, fails: "refused"},
-		{name: "the guide's recipe", setUp: guide, status: 404, flags: "--requirements . -e TOKEN=right"},
-		{name: "the guide's recipe 404", setUp: guide, status: 404, flags: "--requirements . -e TOKEN=expired", fails: "corp"},
+		{name: "the guide's recipe", setUp: guide, status: 404, flags: "--project . -e TOKEN=right"},
+		{name: "the guide's recipe 404", setUp: guide, status: 404, flags: "--project . -e TOKEN=expired", fails: "corp"},
 		{name: "only index 404", setUp: `need "-i $PRIVATE" corp`, status: 404, fails: "corp was not found"},
 		{name: "PyPI as the extra index", setUp: `need "-i $PRIVATE" "--extra-index-url https://pypi.org/simple" corp`},
 		{name: "like PyTorch", setUp: extra + " lib==2.0", fails: "`--find-links URL/NAME/`"},
@@ -173,10 +173,10 @@ func TestPythonSources_EveryWayToNameOne(t *testing.T) {
 		{name: "links 404", setUp: links, status: 404, fails: "404"},
 		{name: "only a stranger has the version", setUp: extra + " top", fails: "No solution"},
 		{name: "pip.conf", setUp: `need corp; lines '[install]' "extra-index-url = $PRIVATE" >pip/pip.conf`},
-		{name: "job's variable", setUp: "need corp", flags: "--requirements . -e UV_INDEX=$PRIVATE"},
-		{name: "no config on the worker", setUp: extra, flags: "--requirements . -e UV_NO_CONFIG=1"},
+		{name: "job's variable", setUp: "need corp", flags: "--project . -e UV_INDEX=$PRIVATE"},
+		{name: "no config on the worker", setUp: extra, flags: "--project . -e UV_NO_CONFIG=1"},
 		{
-			name: "config on the worker", flags: "--requirements . -e UV_CONFIG_FILE=$XDG_CONFIG_DIRS/host.toml",
+			name: "config on the worker", flags: "--project . -e UV_CONFIG_FILE=$XDG_CONFIG_DIRS/host.toml",
 			setUp: extra + `; lines 'index-strategy = "unsafe-best-match"' '[[index]]' "url = '$PUBLIC'" >host.toml`,
 		},
 		{name: "lock 404", setUp: "locked", status: 404, fails: "corp was not found"},

@@ -20,6 +20,8 @@ type Streams struct {
 	Err io.Writer
 	Env []string
 
+	Args []string // the command line without the program, for messages that suggest another
+
 	Dialer rpc.DialFunc // dials masters; nil means TCP
 
 	// Merged is set if Out and Err are the same terminal, pipe or file.

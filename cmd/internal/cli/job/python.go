@@ -11,48 +11,58 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/cmd/internal/requirements"
-	"github.com/hearthd/hearth/internal/diagnose"
-	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
-// pythonFlags are --requirements and --python. The zero value asks for no environment.
+// pythonFlags say which code and libraries Python gets. The zero value asks for none.
 type pythonFlags struct {
-	requirements, version string
+	project, requirements, version string
+	include                        []string
+	forJob                         bool
 
 	// These are set by load. properties has only what the user has asked for, where "" overrides a default.
 	properties map[string]string
 	script     string
+	pyspark    string // see requirements.Reader.PySpark
 	reader     requirements.Reader
-	wheels     localFiles
+	temporary  localFiles // the uploads that close removes
+
+	// These are set by load if there is a project.
+	contents        *project.Archive
+	archive         string // the path of the zip file, until close
+	scriptInProject string // empty if the script lies elsewhere
 }
 
 func (f *pythonFlags) bind(fs *pflag.FlagSet) {
+	fs.StringVar(&f.project, "project", "",
+		"`directory` to send, with its modules, small files and dependencies (see hearth project files)")
+	fs.StringArrayVar(&f.include, "include", nil, includeUsage)
 	fs.StringVar(&f.requirements, "requirements", "",
-		"`path` of a Python project, a requirements file or a pylock.toml, from which workers build an environment")
+		"requirements `file` or pylock.toml, from which workers build an environment (default: the project's)")
 	fs.StringVar(&f.version, "python", "",
 		"Python `version` of that environment, such as 3.12 (default: the project's, or else the worker's)")
 }
 
-// load reads the requirements, and builds the user's own packages. Without --requirements, it reads the inline metadata
-// of script, which may be any path or empty. The caller must call close.
-func (f *pythonFlags) load(cmd *cobra.Command, s cmdutil.Streams, script string) (err error) {
+// load reads the requirements, builds the user's own packages and packs the project. script may be any path or empty.
+// The caller must call close.
+func (f *pythonFlags) load(cmd *cobra.Command, s cmdutil.Streams, script string) error {
 	f.script, f.properties = script, map[string]string{}
 	f.reader.Env = s.Env
 	f.reader.Warn = func(format string, args ...any) { warnf(cmd, format, args...) }
-	given, inline := cmd.Flags().Changed("requirements"), requirements.HasInlineMetadata(script)
-	var env requirements.Environment
-	if f.requirements != "" {
-		env, err = f.reader.Read(cmd.Context(), f.requirements)
-		err = wrapFlag("--requirements", err)
-		if inline {
-			warnf(cmd, "--requirements replaces the dependencies that %s lists", script)
+	if f.project != "" {
+		if err := f.openProject(cmd.Context(), s.Env); err != nil {
+			return cmdutil.Usagef("--project: %w", err)
 		}
-	} else if inline && !given {
-		env, err = f.reader.ReadScript(cmd.Context(), script)
+	} else if len(f.include) > 0 {
+		return cmdutil.Usagef("--include applies to --project; add that, or remove --include")
 	}
-	if given || inline {
+	env, err := f.readEnvironment(cmd)
+	if err == nil && f.project != "" {
+		err = wrapFlag("--project", f.packProject(cmd, env.Packages))
+	}
+	if cmd.Flags().Changed("requirements") || env.Requirements != "" {
 		f.properties[model.SparkRequirementsProperty] = env.Requirements
 	}
 	if cmd.Flags().Changed("python") {
@@ -60,33 +70,40 @@ func (f *pythonFlags) load(cmd *cobra.Command, s cmdutil.Streams, script string)
 	} else if env.Version != "" {
 		f.properties[model.SparkPythonProperty] = env.Version
 	}
-	f.wheels.uploads = env.Wheels
+	f.temporary.uploads, f.pyspark = env.Wheels, f.reader.PySpark(env)
 	var ps problems
 	ps.add(err)
 	return ps.usageError(f.spec().Validate)
 }
 
+// readEnvironment prefers --requirements, then a script's inline metadata, as `uv run` does, and then the project.
+func (f *pythonFlags) readEnvironment(cmd *cobra.Command) (env requirements.Environment, err error) {
+	inline := requirements.HasInlineMetadata(f.script)
+	switch {
+	case f.requirements != "":
+		if inline {
+			warnf(cmd, "--requirements replaces the dependencies that %s lists", f.script)
+		}
+		env, err = f.reader.Read(cmd.Context(), f.requirements)
+		return env, wrapFlag("--requirements", err)
+	case cmd.Flags().Changed("requirements"):
+	case inline:
+		return f.reader.ReadScript(cmd.Context(), f.script)
+	case f.project != "":
+		env, err = f.reader.ReadProject(cmd.Context(), f.project)
+	}
+	return env, wrapFlag("--project", err)
+}
+
 func (f *pythonFlags) spec() *model.Python { return model.PythonOf(f.properties) }
 
-// upload sends the wheels that the masters lack. It then removes them, because the command may wait for days.
+// upload sends the built files that the masters lack. It then removes them, because the command may wait for days.
 func (f *pythonFlags) upload(ctx context.Context, c *client.Client, out io.Writer) error {
 	defer f.close()
-	return f.wheels.upload(ctx, c, out)
+	return f.temporary.upload(ctx, c, out)
 }
 
 func (f *pythonFlags) close() { f.reader.Close() }
-
-// suggestProject follows the report of a job that has failed for the given reason.
-func (f *pythonFlags) suggestProject(cmd *cobra.Command, reason string) {
-	sentProject := len(f.wheels.uploads) > 0
-	if f.script == "" || sentProject || !strings.Contains(reason, diagnose.MissingModule) {
-		return
-	}
-	if dir := requirements.FindProject(f.script); dir != "" && dir != f.requirements {
-		cmd.PrintErrf("hearth: to give the job your project and its dependencies, add --requirements %s\n",
-			safetext.ShellWord(dir, "DIR"))
-	}
-}
 
 // pythonCommand is cmdutil.ClientCommand for a command that has pythonFlags and starts no script. It uploads the wheels
 // before the timeout of call begins.
@@ -101,7 +118,7 @@ func pythonCommand(s cmdutil.Streams, cmd *cobra.Command, python *pythonFlags, c
 		uploadAndCall := func(_ context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
 			ctx, done := flags.WaitContext(cmd)
 			defer done()
-			if err := python.upload(ctx, c.Client, s.Err); err != nil { //nolint:contextcheck // it may take longer
+			if err := python.temporary.upload(ctx, c.Client, s.Err); err != nil { //nolint:contextcheck // it is slow
 				return nil, nil, err
 			}
 			ctx, cancel := flags.RequestContext(cmd)

@@ -29,6 +29,7 @@ import (
 type sparkFlags struct {
 	workFlags
 	class           string
+	module          bool
 	conf            []string
 	propertiesFile  string
 	extraProperties []string
@@ -51,7 +52,7 @@ func newSparkSubmit(s cmdutil.Streams) *cobra.Command {
 	var f sparkFlags
 	cmd := &cobra.Command{
 		Use:   "submit [flags] APPLICATION [ARG...]",
-		Short: "Run a PySpark script or a Spark jar as a job",
+		Short: "Run a PySpark script, a notebook or a Spark jar as a job",
 		Long: `Run a Spark application with its driver on a worker, and print the job's ID.
 Unlike spark-submit, this supports Python in cluster mode and needs no local
 Java or Spark. Follow the job with "hearth logs", "hearth why" and "hearth job show".
@@ -65,7 +66,10 @@ the job receives only the variables that --env names. The cluster's defaults
 options of spark-submit, such as --master, --repositories, --status and --kill, are
 accepted too, with a warning for those that have no effect, such as --num-executors.
 
-APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
+APPLICATION is a Python file, a Jupyter notebook, a jar, or with -m a Python module.
+With --project, the job starts in a copy of that directory, and has its dependencies.
+
+A Python file, a jar and the entries of --py-files, --jars,
 --files and --archives may be local paths, which are sent to the masters
 (up to 8 GiB each), or URLs, which Spark reads on the worker. Use file:/PATH for
 a file that is already on the workers.
@@ -74,7 +78,8 @@ By default, submit returns as soon as the driver has been assigned to a worker.
 With --wait, it waits until the job ends, and exits with the job's exit code.
 
 ` + recurringHelp,
-		Example: "  hearth spark submit --follow --requirements . jobs/etl.py 2026-11-30\n" +
+		Example: "  hearth spark submit --follow --project . jobs/etl.py 2026-11-30\n" +
+			"  hearth spark submit --follow --project . -m shop.etl\n" +
 			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar\n" +
 			"  hearth spark submit --name clicks --supervise --replace --notify oncall stream.py\n" +
 			"  hearth spark submit --name nightly --schedule '0 2 * * *' --time-zone Europe/Berlin etl.py",
@@ -104,9 +109,11 @@ With --wait, it waits until the job ends, and exits with the job's exit code.
 			req.Version = launch.VersionIn(launch.ParseEnv(s.Env)["SPARK_HOME"])
 			if f.recurring.scheduled() { // a schedule outlives the workers' patch releases
 				req.Version = release.Series(req.Version)
+			} else if zone := localZone(s.Env); zone != "" { // a schedule has a zone of its own
+				req.Properties[submitterZoneProperty] = zone
 			}
 			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
-				return sparkSpec(ctx, cmd, c, req)
+				return f.sparkSpec(ctx, cmd, c, req)
 			}
 			return f.send(cmd, s, build)
 		},
@@ -121,6 +128,7 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
 	fs.StringVar(&f.class, "class", "", "main class of a JVM application (default: from the jar's manifest)")
+	fs.BoolVarP(&f.module, "module", "m", false, "APPLICATION is a module, to be run as with python -m")
 	fs.VarP(confValue{list: &f.conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
 	fs.StringVar(&f.propertiesFile, "properties-file", "",
 		"file of Spark properties to read instead of spark-defaults.conf")
@@ -149,13 +157,13 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 // groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags",
-		"class", "name", "conf", "properties-file", "spark-version", "env", "secret")
+		"module", "class", "name", "conf", "properties-file", "spark-version", "env", "secret")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
 	cmdutil.GroupFlags(cmd, "Dependency flags",
-		"py-files", "requirements", "python", "jars", "files", "archives", "packages")
+		"project", "include", "requirements", "python", "py-files", "jars", "files", "archives", "packages")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"retries", "supervise", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	groupRecurringFlags(cmd, s)
@@ -228,7 +236,7 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 
 // request builds the submission. The error lists all invalid flags.
 func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []string) (submit.Request, error) {
-	if err := f.python.load(cmd, s, args[0]); err != nil {
+	if err := f.loadJob(cmd, s, args[0]); err != nil {
 		return submit.Request{}, err
 	}
 	var ps problems
@@ -236,23 +244,24 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		MainClass: f.class, Args: args[1:], User: client.UserName(),
 		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
 	}
-	req.Resource = args[0]
-	if req.Resource != submit.NoResource {
-		req.Resource = f.ship(&req, "application", locate(cmd, args[0]), &ps)
+	code := f.setProgram(cmd, s, &req, args[0], &ps)
+	if f.python.contents != nil {
+		code += f.python.contents.Code()
 	}
 	for _, o := range sparkOptions() {
 		if o.kind == filesOption && req.Properties[o.property] != "" {
 			entries := expandList(req.Properties[o.property])
 			for i, entry := range entries {
-				entries[i] = f.ship(&req, "--"+o.flag, locate(cmd, entry), &ps)
+				entries[i] = f.ship("--"+o.flag, locate(cmd, entry), &ps)
 			}
 			req.Properties[o.property] = strings.Join(entries, ",")
 		}
 	}
+	req.Files, req.Artifacts = f.local.inline, f.local.artifacts
 	env, err := passEnv(f.env, s.Env)
 	ps.add(err)
 	maps.Copy(req.Env, env)
-	for _, warning := range unusedLocalConfig(s.Env, req) {
+	for _, warning := range append(unusedLocalConfig(s.Env, req), unpassedVariables(code, s.Env, req)...) {
 		warnf(cmd, "%s", warning)
 	}
 	return req, ps.usageError(func() error {
@@ -292,23 +301,24 @@ func locate(cmd *cobra.Command, location string) string {
 
 var urlScheme = regexp.MustCompile(`^[A-Za-z][\w+.-]*:/`)
 
-// ship adds a local file to req and returns its location on the worker. It returns a URL unchanged.
+// ship adds a local file to the job and returns its location on the worker. It returns a URL unchanged.
 // Spark reads a #suffix as the name to give the file.
-func (f *sparkFlags) ship(req *submit.Request, what, location string, ps *problems) string {
+func (f *sparkFlags) ship(what, location string, ps *problems) string {
 	if urlScheme.MatchString(location) {
 		return location
 	}
 	path, _, _ := strings.Cut(location, "#")
 	name := filepath.Base(path)
-	if err := f.local.add(path, name); err != nil {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		ps.add(fmt.Errorf("%s %q: must be a regular file; to send a directory with its layout, use --project", what, path))
+	} else if err := f.local.add(path, name); err != nil {
 		ps.add(fmt.Errorf("%s %q: %w; for a remote file, use a URL such as file:/PATH", what, path, err))
 	}
-	req.Files, req.Artifacts = f.local.inline, f.local.artifacts
 	return "./" + name + location[len(path):]
 }
 
 // sparkSpec completes req with the cluster's defaults, Spark installations and masters.
-func sparkSpec(
+func (f *sparkFlags) sparkSpec(
 	ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, req submit.Request,
 ) (model.JobSpec, error) {
 	cluster, err := c.Status(ctx)
@@ -318,6 +328,15 @@ func sparkSpec(
 	settings, err := c.Settings(ctx)
 	if err != nil {
 		return model.JobSpec{}, err
+	}
+	if isNotebook(f.python.script) {
+		req, err = withNotebookLibraries(req, settings.SparkDefaults)
+	}
+	if err != nil {
+		return model.JobSpec{}, err
+	}
+	if warning := preferPySpark(&req, f.python.pyspark, settings.SparkDefaults); warning != "" {
+		warnf(cmd, "%s", warning)
 	}
 	workers := cmdutil.WorkersInService(cluster)
 	req, warning := req.WithEnvForExecutors().WithDefaults(settings.SparkDefaults).SelectSpark(workers)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
@@ -76,6 +78,9 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		site := propertiesSite{settings: settings, cluster: cluster}
 		changes := connectionProperties(masters, access)
 		maps.Copy(changes, python.properties)
+		if err := copyProject(python.archive, out+projectzip.Name, changes); err != nil {
+			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
+		}
 		size, err := updateProperties(out, defaults, changes, s.Env, site)
 		if err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
@@ -84,6 +89,23 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
 	}
 	return pythonCommand(s, cmd, &python, call)
+}
+
+// copyProject keeps a project's archive, if there is one, where a client-mode driver serves it to its executors.
+func copyProject(archive, to string, props map[string]string) error {
+	if archive == "" {
+		return nil
+	}
+	data, err := os.ReadFile(archive)
+	if err != nil {
+		return err
+	}
+	to, err = filepath.Abs(to)
+	if err != nil {
+		return err
+	}
+	props["spark.archives"] = (&url.URL{Path: to, Fragment: projectzip.SparkAlias}).String()
+	return atomicfile.Write(to, data, 0o600)
 }
 
 // sparkMasters returns the addresses of the open Spark ports.
@@ -140,7 +162,7 @@ func updateProperties(
 	// What an earlier call has derived is not the user's choice either.
 	props = submit.Request{Properties: props}.WithShuffleService(nil).Properties
 	guard.Unconfigure(props)
-	maps.Copy(props, changes)
+	props = sparkconf.Merge(props, changes)
 	copied := submit.CopyDefaults(props, site.settings.SparkDefaults)
 	sized, size, err := site.executorDefaults(props, env)
 	if err != nil {

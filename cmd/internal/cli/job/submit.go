@@ -93,7 +93,7 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer f.python.close()
-			if err := f.python.load(cmd, s, scriptOf(args, f.chdir, f.files)); err != nil {
+			if err := f.loadJob(cmd, s, scriptOf(args, f.chdir, f.files)); err != nil {
 				return err
 			}
 			spec, err := f.spec(cmd.Context(), cmd.Flags(), s, args)
@@ -141,7 +141,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.secrets, "secret", nil, secretUsage)
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
 	fs.BoolVar(&f.privateDir, "private-dir", false,
-		"run each executor in a new directory on its worker (implied by --file)")
+		"run each executor in a new directory on its worker (implied by --file and --project)")
 	fs.StringArrayVar(&f.files, "file", nil,
 		"local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
 	fs.StringArrayVar(&f.artifacts, "artifact", nil,
@@ -155,7 +155,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
 	cmdutil.GroupFlags(cmd, "File and environment flags",
-		"env", "secret", "file", "chdir", "private-dir", "requirements", "python")
+		"env", "secret", "file", "chdir", "private-dir", "project", "include", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"retries", "retry-delay", "max-runtime", "kill-grace", "disconnect")
@@ -259,12 +259,14 @@ func (f *submitFlags) workingDir() (string, error) {
 	switch {
 	case f.privateDir && f.chdir != "":
 		return "", errors.New("--chdir and --private-dir are mutually exclusive")
+	case f.python.project != "" && f.chdir != "":
+		return "", errors.New("--chdir and --project are mutually exclusive")
 	case filepath.IsAbs(f.chdir): // cleaning it could change its meaning on a worker with symbolic links
 		return f.chdir, nil
 	case f.chdir != "":
 		dir, err := filepath.Abs(f.chdir)
 		return dir, wrapFlag("--chdir", err)
-	case f.privateDir || len(f.files) > 0 || f.deployMode == deployCluster:
+	case f.privateDir, len(f.files) > 0, f.python.project != "", f.deployMode == deployCluster:
 		return "", nil
 	}
 	dir, err := os.Getwd()

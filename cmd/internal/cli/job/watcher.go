@@ -179,7 +179,7 @@ func attend(
 	if f.follow || s.hasLiveLine() {
 		defer printLastLine(ctx, c, s.Err, v)
 	}
-	defer f.python.suggestProject(cmd, v.Reason)
+	defer f.python.suggestProject(cmd, s.Streams, v.Reason)
 	return jobExit(s.Err, v)
 }
 

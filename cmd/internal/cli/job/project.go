@@ -1,0 +1,176 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/cmd/internal/requirements"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/projectzip"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+const includeUsage = "file or directory of the project to send although it is ignored or large (repeatable)"
+
+// maxNamedPaths bounds the paths in one message.
+const maxNamedPaths = 5
+
+// ProjectView is the JSON output of `hearth project files`.
+type ProjectView struct {
+	Dir     string          `json:"dir"`
+	Entries project.Listing `json:"entries"`
+}
+
+// NewProject returns the `hearth project` command.
+func NewProject(s cmdutil.Streams) *cobra.Command {
+	var include []string
+	var out cmdutil.Output
+	files := &cobra.Command{
+		Use:   "files [DIR]",
+		Short: "List the files that --project would send, and those that it leaves out",
+		Long: fmt.Sprintf(`List the files that --project DIR would send, and say why the others stay on this
+machine. DIR is the current directory by default. This needs no cluster.
+
+Hearth leaves out what Git ignores, virtual environments and caches, well-known key
+files, links out of the directory, files over %d MiB, and the data of a directory
+that has over %d MiB. --include overrides that, but a key file or a link inside an
+included directory must be included by its own name.`, project.MaxFileBytes>>20, project.MaxDirBytes>>20),
+		Example: "  hearth project files\n  hearth project files --include data/sample.parquet",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			rules, err := projectRules(cmd.Context(), filepath.Clean(filepath.Join(args...)), include)
+			if err != nil {
+				return cmdutil.Usagef("%w", err)
+			}
+			listing, err := rules.List()
+			if err != nil {
+				return err
+			}
+			view := ProjectView{Dir: rules.Dir(), Entries: listing}
+			return out.Print(s.Out, view, func(w io.Writer) error { return printListing(w, listing) })
+		},
+	}
+	files.Flags().StringArrayVar(&include, "include", nil, includeUsage)
+	out.Bind(files)
+	cmd := &cobra.Command{Use: "project", Short: "See what --project would send", Args: cobra.NoArgs}
+	cmd.AddCommand(files)
+	return cmd
+}
+
+func printListing(w io.Writer, listing project.Listing) error {
+	for _, e := range listing {
+		if e.LeftOut != "" {
+			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "left out", safetext.Line(e.Name), e.LeftOut)
+		} else if !e.IsDir() {
+			_, _ = fmt.Fprintf(w, "%10d  %s\n", e.Size, safetext.Line(e.Name))
+		}
+	}
+	files, bytes := listing.Sent()
+	_, err := fmt.Fprintf(w, "%s to send (% .1f)\n", model.Plural(files, "file"), decor.SizeB1024(bytes))
+	return err
+}
+
+func projectRules(ctx context.Context, dir string, include []string) (*project.Rules, error) {
+	rules, err := project.NewRules(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, location := range include {
+		if err := rules.Include(location); err != nil {
+			return nil, fmt.Errorf("--include %w", err)
+		}
+	}
+	return rules, nil
+}
+
+// openProject prepares f.contents. The job's script is always sent, and its siblings can be imported.
+func (f *pythonFlags) openProject(ctx context.Context, env []string) error {
+	dir, _ := requirements.CutExtras(f.project)
+	rules, err := projectRules(ctx, dir, f.include)
+	if err != nil {
+		return err
+	}
+	f.contents, f.reader.Project = &project.Archive{Rules: rules}, rules
+	if name, ok := rules.Find(f.script); ok && isProgramFile(name) {
+		f.script, f.scriptInProject = filepath.Join(rules.Dir(), name), name
+		f.contents.Roots = []string{path.Dir(name)}
+		err = rules.Include(f.script)
+	} else if current, ok := rules.Find("."); ok { // as for a module or a kernel
+		f.contents.Roots = []string{current}
+	}
+	for _, entry := range filepath.SplitList(config.Getenv(env, "PYTHONPATH")) {
+		if name, ok := rules.Find(entry); ok {
+			f.contents.Roots = append(f.contents.Roots, name)
+		}
+	}
+	return err
+}
+
+func isProgramFile(name string) bool { return path.Ext(name) == ".py" || isNotebook(name) }
+
+func isNotebook(name string) bool { return path.Ext(name) == ".ipynb" }
+
+// packProject writes f.archive, and names what stays behind.
+func (f *pythonFlags) packProject(cmd *cobra.Command, packages []project.Package) error {
+	listing, err := f.contents.Rules.List()
+	if err != nil {
+		return err
+	}
+	if !f.forJob { // Jupyter saves notebooks all the time, which would make each version of the project a new one
+		listing = slices.DeleteFunc(listing, func(e project.Entry) bool { return isNotebook(e.Name) })
+	}
+	reportLeftOut(cmd, listing)
+	dir, err := f.reader.TempDir()
+	if err != nil {
+		return err
+	}
+	f.contents.Listing, f.contents.Packages = listing, packages
+	f.archive = filepath.Join(dir, filepath.Base(f.contents.Rules.Dir())+".zip")
+	return f.contents.Write(f.archive)
+}
+
+func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
+	const include = "use --include PATH if the job needs that"
+	for _, kind := range []struct {
+		reason         project.Reason
+		prefix, advice string
+	}{
+		{project.Ignored, "", include},
+		{project.Credentials, "warning: ", "use --secret, or --include PATH to send that unencrypted"},
+		{project.TooLarge, "warning: ", "use shared storage, or --include PATH to send that with each edit"},
+		{project.OutsideLink, "warning: ", include},
+		{project.Unreadable, "warning: ", "repair that, or list it in .gitignore"},
+		{project.BadName, "warning: ", "rename that"},
+	} {
+		if names := listing.Names(kind.reason); len(names) > 0 {
+			shown := safetext.Line(model.JoinFirst(names, maxNamedPaths))
+			cmd.PrintErrf("hearth: %snot sending %s (%s); %s\n", kind.prefix, shown, kind.reason, kind.advice)
+		}
+	}
+}
+
+// loadJob is pythonFlags.load for a job, which gets the project as an artifact.
+func (f *workFlags) loadJob(cmd *cobra.Command, s cmdutil.Streams, script string) error {
+	f.python.forJob = true
+	if err := f.python.load(cmd, s, script); err != nil || f.python.archive == "" {
+		return err
+	}
+	if name, ok := f.python.contents.Rules.Find("."); ok && name != "." && !isNotebook(script) {
+		warnf(cmd, "the job starts at the top of the project, not in %s, so its relative paths start there too", name)
+	}
+	file, err := client.HashFile(f.python.archive)
+	f.local.artifacts = append(f.local.artifacts, file.Artifact(projectzip.Name))
+	f.python.temporary.uploads = append(f.python.temporary.uploads, file)
+	return err
+}

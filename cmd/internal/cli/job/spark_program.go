@@ -1,0 +1,119 @@
+package job
+
+import (
+	"archive/zip"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// setProgram makes req run the APPLICATION of the command line: a script, a jar, a module or a notebook. It returns the
+// program's Python code, if that is one local file.
+func (f *sparkFlags) setProgram(
+	cmd *cobra.Command, s cmdutil.Streams, req *submit.Request, application string, ps *problems,
+) (code string) {
+	if f.module {
+		ps.add(f.checkModule(s, application))
+		f.useRunner(req, application, "-m", application)
+		return ""
+	}
+	switch {
+	case application == submit.NoResource:
+		req.Resource = application
+	case f.python.scriptInProject != "":
+		req.Resource = "./" + f.python.scriptInProject
+	default:
+		ps.add(checkRunnable(application))
+		req.Resource = f.ship("application", locate(cmd, application), ps)
+	}
+	if path.Ext(application) == ".py" {
+		text, _ := os.ReadFile(f.python.script) // it may be a URL
+		return string(text)
+	}
+	if !isNotebook(application) {
+		return ""
+	}
+	code, err := project.CheckNotebook(f.python.script)
+	ps.add(err)
+	if len(req.Args) > 0 {
+		ps.add(fmt.Errorf("argument %q: a notebook takes none; put flags before the notebook, "+
+			"and pass values with --env", req.Args[0]))
+	}
+	if pipMagic.MatchString(code) {
+		warnf(cmd, "`pip install` in a cell has no effect on a job; list those packages in the project's dependencies")
+	}
+	f.useRunner(req, path.Base(application), path.Clean(req.Resource))
+	return code
+}
+
+var pipMagic = regexp.MustCompile(`(?m)^\s*[%!].*\b(pip3?|conda) install`)
+
+// useRunner puts project.Runner with the given arguments before the program's own.
+func (f *sparkFlags) useRunner(req *submit.Request, defaultName string, args ...string) {
+	runner := project.Runner()
+	f.local.inline = append(f.local.inline, runner)
+	req.Resource, req.Args = "./"+runner.Name, append(args, req.Args...)
+	req.Properties["spark.app.name"] = cmp.Or(req.Properties["spark.app.name"], defaultName)
+}
+
+// checkRunnable refuses a local file that spark-submit would take for a jar, although it is none.
+func checkRunnable(application string) error {
+	info, err := os.Stat(application)
+	isFile := err == nil && info.Mode().IsRegular()
+	if !isFile || slices.Contains([]string{".py", ".ipynb", ".jar", ".R", ".r"}, path.Ext(application)) {
+		return nil
+	}
+	if archive, err := zip.OpenReader(application); err == nil {
+		defer func() { _ = archive.Close() }()
+		if slices.ContainsFunc(archive.File, func(f *zip.File) bool { return path.Ext(f.Name) == ".class" }) {
+			return nil
+		}
+	}
+	return fmt.Errorf("application %q: must be a .py, .ipynb, .jar or .R file; use -m for a Python module, "+
+		"or `hearth submit` for any other command", application)
+}
+
+func (f *sparkFlags) checkModule(s cmdutil.Streams, module string) error {
+	if f.class != "" {
+		return errors.New("-m and --class are mutually exclusive")
+	}
+	if contents := f.python.contents; contents != nil {
+		_, err := project.FindModule(contents.Rules.Dir(), module)
+		return err
+	}
+	isLocal, err := project.FindModule(".", module)
+	if isLocal && err == nil && f.python.requirements == "" {
+		return fmt.Errorf("-m %s: the module is in your directory, which the job gets only with --project; run:\n  %s",
+			module, commandWith(s, "--project", "."))
+	}
+	return err
+}
+
+// withNotebookLibraries adds Jupyter's libraries to the requirements of req, or else to the cluster's default ones.
+func withNotebookLibraries(req submit.Request, defaults map[string]string) (submit.Request, error) {
+	list, own := req.Properties[model.SparkRequirementsProperty]
+	if !own {
+		list = defaults[model.SparkRequirementsProperty]
+	}
+	if !(&model.Python{Requirements: list}).IsPylock() {
+		list += "\n" + project.NotebookRequirements
+	} else if !strings.Contains(list, "nbclient") || !strings.Contains(list, "ipykernel") {
+		return req, cmdutil.Usagef("a notebook needs nbclient and ipykernel; add them to the pylock.toml")
+	}
+	req.Properties = maps.Clone(req.Properties)
+	req.Properties[model.SparkRequirementsProperty] = list
+	return req, nil
+}

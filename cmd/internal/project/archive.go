@@ -1,0 +1,123 @@
+package project
+
+import (
+	"archive/zip"
+	_ "embed" // for go:embed
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hearthd/hearth/internal/projectzip"
+)
+
+//go:embed sitecustomize.py
+var siteCustomize string
+
+// The files that Hearth adds to the archive.
+const (
+	siteDir     = projectzip.SupportDir + "/site" // like site-packages
+	scriptsDir  = projectzip.SupportDir + "/bin"
+	rootsFile   = projectzip.SupportDir + "/roots"    // a line for each entry of sys.path, for sitecustomize.py
+	leftOutFile = projectzip.SupportDir + "/left-out" // a line for each path whose absence Spark must not overlook
+)
+
+// Archive describes the zip file of a project.
+type Archive struct {
+	Rules    *Rules
+	Listing  Listing
+	Packages []Package
+	// Roots are directories of the project from which Python imports, such as that of the job's script. Write adds the
+	// project's own directory, those of the packages, and src.
+	Roots []string
+}
+
+// Write creates the zip file. The same contents give the same bytes, so that masters, workers and notebooks recognize
+// a project that has not changed.
+func (a *Archive) Write(location string) (err error) {
+	file, err := os.OpenFile(location, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	w := &zipWriter{out: zip.NewWriter(file), written: map[string]bool{"./": true}}
+	defer func() { err = errors.Join(err, w.out.Close(), file.Close()) }()
+	for _, name := range a.Listing.Names("") {
+		if err := w.addFrom(os.DirFS(a.Rules.dir), name, name); err != nil {
+			return err
+		}
+	}
+	a.addRoot(".")
+	for _, p := range a.Packages {
+		if err := a.addPackage(w, p); err != nil {
+			return err
+		}
+	}
+	if exists(filepath.Join(a.Rules.dir, "src")) {
+		a.addRoot("src")
+	}
+	var leftOut []string
+	for _, reason := range []Reason{Ignored, TooLarge, OutsideLink, Unreadable} {
+		leftOut = append(leftOut, a.Listing.Names(reason)...)
+	}
+	return errors.Join(
+		w.addText(rootsFile, 0o600, strings.Join(a.Roots, "\n")),
+		w.addText(leftOutFile, 0o600, strings.Join(leftOut, "\n")),
+		w.addText(projectzip.SupportDir+"/sitecustomize.py", 0o600, siteCustomize),
+	)
+}
+
+func (a *Archive) addRoot(dir string) {
+	if !slices.Contains(a.Roots, dir) {
+		a.Roots = append(a.Roots, dir)
+	}
+}
+
+// zipWriter writes each name once, after its parents, and with a fixed time.
+type zipWriter struct {
+	out     *zip.Writer
+	written map[string]bool
+}
+
+// addFrom copies a file, or creates a directory if name ends with a slash.
+func (w *zipWriter) addFrom(source fs.FS, sourceName, name string) error {
+	if strings.HasSuffix(name, "/") {
+		return w.addText(name, fs.ModeDir|0o700, "")
+	}
+	in, err := source.Open(sourceName)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.Close() }()
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	return w.add(name, 0o600|info.Mode()&0o100, in)
+}
+
+func (w *zipWriter) addText(name string, mode fs.FileMode, text string) error {
+	return w.add(name, mode, strings.NewReader(text))
+}
+
+func (w *zipWriter) add(name string, mode fs.FileMode, content io.Reader) error {
+	if w.written[name] {
+		return nil
+	}
+	w.written[name] = true
+	parent := path.Dir(strings.TrimSuffix(name, "/"))
+	if err := w.addText(parent+"/", fs.ModeDir|0o700, ""); err != nil {
+		return err
+	}
+	header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
+	header.SetMode(mode)
+	out, err := w.out.CreateHeader(header)
+	if err == nil {
+		_, err = io.Copy(out, content)
+	}
+	return err
+}

@@ -1,0 +1,197 @@
+package project
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/internal/projectzip"
+)
+
+// The whole archive is sent again after each edit, so these limits apply to data that the user has not included.
+const (
+	MaxFileBytes = 10 << 20 // for one file
+	MaxDirBytes  = 50 << 20 // for a directory with its subdirectories
+	maxDirFiles  = 10_000   // likewise
+)
+
+// maxVisited ends the walk through a directory that is evidently no project.
+const maxVisited = 10 * projectzip.MaxEntries
+
+// Entry is a file or directory of a project.
+type Entry struct {
+	Name string `json:"name"` // relative to the project; a directory's ends with a slash
+	Size int64  `json:"size"` // in bytes; 0 for a directory
+	// LeftOut is empty if the entry is sent. The contents of a directory that is left out are not listed.
+	LeftOut Reason `json:"left_out,omitempty"`
+}
+
+// IsDir reports whether the entry is a directory.
+func (e Entry) IsDir() bool { return strings.HasSuffix(e.Name, "/") }
+
+// Listing holds the entries of a project. Each directory precedes its contents.
+type Listing []Entry
+
+// Names returns the names of the entries that are left out for a reason, or of those that are sent if it is empty.
+func (l Listing) Names(reason Reason) (names []string) {
+	for _, e := range l {
+		if e.LeftOut == reason {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
+// LeftOutAt returns the entry that is left out and is, contains or matches a path or glob.
+func (l Listing) LeftOutAt(pattern string) (Entry, bool) {
+	for _, e := range l {
+		name := path.Clean(e.Name)
+		matches, _ := path.Match(pattern, name)
+		if e.LeftOut != "" && (matches || within(pattern, name)) {
+			return e, true
+		}
+	}
+	return Entry{}, false
+}
+
+// Sent returns the number and the total size of the files that are sent.
+func (l Listing) Sent() (files int, bytes int64) {
+	for _, e := range l {
+		if e.LeftOut == "" && !e.IsDir() {
+			files++
+			bytes += e.Size
+		}
+	}
+	return files, bytes
+}
+
+// List applies the rules to the directory. It fails if the files to send exceed what a worker extracts.
+func (r *Rules) List() (Listing, error) {
+	root, err := os.Stat(r.dir)
+	if err != nil {
+		return nil, err
+	}
+	w := walker{Rules: r}
+	if err := w.walk(".", "", []fs.FileInfo{root}); err != nil {
+		return nil, err
+	}
+	_, bytes := w.entries.Sent()
+	if bytes > projectzip.MaxBytes || len(w.entries.Names("")) > projectzip.MaxEntries {
+		return nil, r.errTooLarge()
+	}
+	return w.entries, nil
+}
+
+func (r *Rules) errTooLarge() error {
+	return fmt.Errorf("%s has more than %d files or %d GiB; list its data in .gitignore, "+
+		"and read that from shared storage", r.dir, projectzip.MaxEntries, projectzip.MaxBytes>>30)
+}
+
+type walker struct {
+	*Rules
+	entries Listing
+	visited int
+}
+
+// walk lists the contents of dir. inherited is set if dir is entered only for the sake of an included path. parents
+// includes dir.
+func (w *walker) walk(dir string, inherited Reason, parents []fs.FileInfo) error {
+	children, err := os.ReadDir(filepath.Join(w.dir, dir))
+	if err != nil {
+		return err
+	}
+	w.visited += len(children)
+	if w.visited > maxVisited {
+		return w.errTooLarge()
+	}
+	first := len(w.entries)
+	for _, child := range children {
+		name := path.Join(dir, child.Name())
+		entry, info := w.inspect(name, inherited, parents)
+		reason := entry.LeftOut
+		if entry.IsDir() && w.leadsToIncluded(name) && reason != BadName {
+			entry.LeftOut = ""
+		}
+		w.entries = append(w.entries, entry)
+		if !entry.IsDir() || entry.LeftOut != "" {
+			continue
+		}
+		if err := w.walk(name, reason, append(parents, info)); err != nil {
+			return err
+		}
+	}
+	w.limitSize(dir, first)
+	return nil
+}
+
+func (w *walker) inspect(name string, inherited Reason, parents []fs.FileInfo) (Entry, fs.FileInfo) {
+	entry, location := Entry{Name: name, LeftOut: w.checkEntry(name)}, filepath.Join(w.dir, name)
+	info, err := os.Stat(location)
+	if err == nil && info.IsDir() {
+		entry.Name += "/"
+	} else if err == nil {
+		entry.Size = info.Size()
+	}
+	isParent := func(parent fs.FileInfo) bool { return os.SameFile(parent, info) }
+	switch {
+	case entry.LeftOut != "":
+	case inherited != "" && !slices.Contains(w.included, name):
+		entry.LeftOut = inherited
+	case err != nil, !canRead(location, info), slices.ContainsFunc(parents, isParent):
+		entry.LeftOut = Unreadable
+	case entry.Size > MaxFileBytes && w.isOptionalData(entry):
+		entry.LeftOut = TooLarge
+	default:
+		entry.LeftOut = w.checkBehindLink(name)
+	}
+	return entry, info
+}
+
+// checkBehindLink applies the rules for the real path of a file that is reached through a link to its directory.
+func (r *Rules) checkBehindLink(name string) Reason {
+	target, _ := filepath.EvalSymlinks(filepath.Join(r.dir, name))
+	resolved, _ := filepath.Rel(r.dir, target)
+	if resolved == name || r.isIncluded(name) || !filepath.IsLocal(resolved) {
+		return ""
+	}
+	return r.check(resolved)
+}
+
+func canRead(location string, info fs.FileInfo) bool {
+	if !info.IsDir() && !info.Mode().IsRegular() {
+		return false
+	}
+	file, err := os.Open(location)
+	return err == nil && file.Close() == nil
+}
+
+// isOptionalData reports whether an entry is a file that is sent only while it and its directory are small.
+func (r *Rules) isOptionalData(e Entry) bool {
+	return e.LeftOut == "" && !e.IsDir() && !isCode(e.Name) && !r.isIncluded(e.Name)
+}
+
+// limitSize leaves out the data of a directory that has too much. Its contents are the entries from first on, to
+// whose subdirectories the limit has been applied, so a large data/raw/ does not cost the user data/sample.csv.
+func (w *walker) limitSize(dir string, first int) {
+	contents := w.entries[first:]
+	data := slices.DeleteFunc(slices.Clone(contents), func(e Entry) bool { return !w.isOptionalData(e) })
+	dataFiles, dataBytes := data.Sent()
+	if dataBytes <= MaxDirBytes && dataFiles <= maxDirFiles {
+		return
+	}
+	if allFiles, _ := contents.Sent(); allFiles == dataFiles && dir != "." {
+		w.entries = w.entries[:first]
+		w.entries[first-1].LeftOut = TooLarge
+		return
+	}
+	const maxConfigBytes = 100 << 10 // the directory has code, which needs its configuration
+	for i, e := range contents {
+		if w.isOptionalData(e) && e.Size > maxConfigBytes {
+			contents[i].LeftOut = TooLarge
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package project
+
+import (
+	_ "embed" // for go:embed
+	"encoding/json"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
+
+//go:embed run.py
+var runner []byte
+
+// Runner returns the script with which spark-submit runs a module or a notebook. Its arguments are "-m MODULE ARG..."
+// or the notebook's path.
+func Runner() model.File { return model.File{Name: ".hearth-run.py", Mode: 0o600, Data: runner} }
+
+// NotebookRequirements are the libraries that Runner needs for a notebook.
+const NotebookRequirements = "nbclient>=0.7\nipykernel>=6"
+
+// CheckNotebook fails unless a file is a Jupyter notebook with Python code. It returns that code.
+func CheckNotebook(location string) (code string, err error) {
+	data, err := os.ReadFile(location)
+	if err != nil {
+		return "", err
+	}
+	var notebook struct {
+		Metadata struct{ Kernelspec struct{ Language string } }
+		Cells    []struct {
+			Type   string          `json:"cell_type"`
+			Source json.RawMessage // a text, or a list of lines
+		}
+	}
+	if err := json.Unmarshal(data, &notebook); err != nil {
+		return "", fmt.Errorf("%s is not a Jupyter notebook (%w); open and save it in Jupyter", location, err)
+	}
+	if language := notebook.Metadata.Kernelspec.Language; language != "" && !strings.EqualFold(language, "python") {
+		return "", fmt.Errorf("%s is a notebook for %q, but only Python notebooks can run as jobs", location, language)
+	}
+	for _, cell := range notebook.Cells {
+		lines := []string{""}
+		if json.Unmarshal(cell.Source, &lines[0]) != nil {
+			_ = json.Unmarshal(cell.Source, &lines) // nbformat reports anything else
+		}
+		if cell.Type == "code" {
+			code += strings.Join(lines, "") + "\n"
+		}
+	}
+	if strings.TrimSpace(code) == "" {
+		return "", fmt.Errorf("%s has no code to run; save the notebook first", location)
+	}
+	return code, nil
+}
+
+var moduleName = regexp.MustCompile(`^[\pL\d_-]+(\.[\pL\d_-]+)*$`)
+
+// FindModule reports whether the module of `python -m` belongs to dir or its src. Otherwise it may be a library's.
+// It fails if the module cannot run.
+func FindModule(dir, module string) (found bool, err error) {
+	if !moduleName.MatchString(module) || isCode(module) {
+		return false, fmt.Errorf("-m %q: must be the name of a module, such as shop.etl; omit -m for a file", module)
+	}
+	name := strings.ReplaceAll(module, ".", "/")
+	top, _, _ := strings.Cut(module, ".")
+	has := func(file string) bool {
+		return exists(filepath.Join(dir, file)) || exists(filepath.Join(dir, "src", file))
+	}
+	switch {
+	case has(name + ".py"), has(name + "/__main__.py"):
+		return true, nil
+	case has(top + "/__init__.py"):
+		return true, fmt.Errorf("-m %s: there is neither %s.py nor %[2]s/__main__.py; name a module that can run",
+			module, name)
+	}
+	return false, nil
+}
+
+// variableRead captures the name in os.getenv("NAME"), os.environ.get("NAME") and os.environ["NAME"].
+var variableRead = regexp.MustCompile(`(?:getenv\(|environ\.get\(|environ\[)\s*["'](\w+)["']`)
+
+// Variables returns the sorted names of the environment variables that Python code evidently uses.
+func Variables(code string) (names []string) {
+	for _, m := range variableRead.FindAllStringSubmatch(code, -1) {
+		names = append(names, m[1])
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Code returns the text of the Python files that are sent, except for tests.
+func (a *Archive) Code() string {
+	var code strings.Builder
+	for _, name := range a.Listing.Names("") {
+		if isCode(name) && !within(name, "tests") && path.Base(name) != "conftest.py" {
+			text, _ := os.ReadFile(filepath.Join(a.Rules.dir, name)) // Write reports the error
+			code.Write(text)
+		}
+	}
+	return code.String()
+}

@@ -1,0 +1,203 @@
+package project
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/git-pkgs/gitignore"
+
+	"github.com/hearthd/hearth/internal/projectzip"
+)
+
+// Reason says why a file or directory stays on this machine. It is empty for one that is sent.
+type Reason string
+
+// The reasons, as `hearth project files` prints them.
+const (
+	ToolState   Reason = "a virtual environment, cache or other local state"
+	Ignored     Reason = "ignored by Git"
+	Credentials Reason = "may hold a key or password"
+	TooLarge    Reason = "too large"
+	OutsideLink Reason = "a link out of the project"
+	Unreadable  Reason = "not a readable file"
+	BadName     Reason = "a name that a job's directory cannot have"
+)
+
+// These lists have the syntax of .gitignore, and are compared with a path in lower case.
+const (
+	toolStatePatterns = `.git .hg .svn .jj .venv .tox .nox .pixi .direnv __pycache__ *.pyc *.egg-info .ipynb_checkpoints
+		node_modules .terraform .idea .vscode .ds_store *.swp metastore_db derby.log spark-warehouse
+		*.hearth-agent.jar *.hearth-project.zip`
+	credentialPatterns = `*.env .env.* .env-* .env_* .envrc !.env.example !.env.sample !.env.template
+		.ssh .aws .azure .gnupg .kube .docker .netrc .pgpass .my.cnf .pypirc .npmrc .git-credentials .databrickscfg
+		.s3cfg .boto .vault-token kubeconfig kaggle.json *.tfstate *.tfstate.*
+		id_rsa* id_dsa* id_ecdsa* id_ed25519* *.pem *.key *.p8 *.p12 *.pfx *.ppk *.jks *.jceks *.keystore *.keytab
+		credentials !credentials/ *credentials*.json credentials*.yml credentials*.yaml client_secret*.json
+		service?account*.json secrets.json secrets.toml secrets.yml secrets.yaml *.login *.token !*.py`
+)
+
+// credentialText matches a private key, as in the JSON file of a service account, and the secret in the file of
+// `hearth spark properties`. Such files can have any name, but are never larger than maxCredentialBytes.
+var credentialText = regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY|(?m:^spark\.authenticate\.secret[ =])`)
+
+const maxCredentialBytes = 64 << 10
+
+// Rules decide which files of a directory may leave this machine. They are not safe for concurrent use.
+type Rules struct {
+	dir                    string // absolute, without links
+	isHome                 bool
+	included               []string // relative to dir
+	git                    *gitIgnores
+	toolState, credentials *gitignore.Matcher
+}
+
+// NewRules returns the rules for a directory. It runs Git, if that is installed.
+func NewRules(ctx context.Context, dir string) (*Rules, error) {
+	dir, err := realPath(dir)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		return nil, fmt.Errorf("%s is not a directory; name the directory that holds your code", dir)
+	}
+	home, _ := filepath.EvalSymlinks(os.Getenv("HOME"))
+	return &Rules{
+		dir: dir, isHome: dir == home, git: newGitIgnores(ctx, dir),
+		toolState: matcherOf(toolStatePatterns), credentials: matcherOf(credentialPatterns),
+	}, nil
+}
+
+func matcherOf(patterns string) *gitignore.Matcher {
+	m := gitignore.New("")
+	m.AddPatterns([]byte(strings.Join(strings.Fields(patterns), "\n")), "")
+	return m
+}
+
+func realPath(location string) (string, error) {
+	absolute, err := filepath.Abs(location)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(absolute)
+}
+
+// Dir returns the directory's absolute path.
+func (r *Rules) Dir() string { return r.dir }
+
+// Find returns the name in the project of a path that the user has typed. That is relative to the current directory,
+// or else to the project. ok is false if the path does not exist or lies outside.
+func (r *Rules) Find(location string) (name string, ok bool) {
+	if location == "" {
+		return "", false
+	}
+	if !exists(location) && !filepath.IsAbs(location) {
+		location = filepath.Join(r.dir, location)
+	}
+	location, _ = filepath.Abs(location)
+	// The project may be reached through a link, and may contain links, whose names must be kept.
+	for parent := location; parent != filepath.Dir(parent); parent = filepath.Dir(parent) {
+		if resolved, _ := filepath.EvalSymlinks(parent); resolved == r.dir {
+			name, _ = filepath.Rel(parent, location)
+			return name, exists(location)
+		}
+	}
+	return "", false
+}
+
+// Include sends a path, given as for Find, whatever the rules say. Inside an included directory, only the rules about
+// Git and sizes are lifted, so a key file or a link must be included by its own name.
+func (r *Rules) Include(location string) error {
+	name, ok := r.Find(location)
+	if !ok {
+		return fmt.Errorf("%q: must be a file or directory in %s", location, r.dir)
+	}
+	r.included = append(r.included, name)
+	return nil
+}
+
+// within reports whether the relative path name is dir, or lies below it.
+func within(name, dir string) bool {
+	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
+}
+
+func (r *Rules) isIncluded(name string) bool {
+	return slices.ContainsFunc(r.included, func(dir string) bool { return within(name, dir) })
+}
+
+// leadsToIncluded reports whether an included path lies at or below dir.
+func (r *Rules) leadsToIncluded(dir string) bool {
+	return slices.ContainsFunc(r.included, func(name string) bool { return within(name, dir) })
+}
+
+// check returns why a path or one of its parents stays on this machine. The path need not exist.
+func (r *Rules) check(name string) Reason {
+	for ; name != "." && !slices.Contains(r.included, name); name = path.Dir(name) {
+		if reason := r.checkEntry(name); reason != "" {
+			return reason
+		}
+	}
+	return ""
+}
+
+// checkEntry is check without the parents.
+func (r *Rules) checkEntry(name string) Reason {
+	location, base := filepath.Join(r.dir, name), strings.ToLower(path.Base(name))
+	info, err := os.Stat(location)
+	isDir := err == nil && info.IsDir()
+	switch {
+	case projectzip.Reserved(name), name == projectzip.SupportDir, !utf8.ValidString(name):
+		return BadName
+	case slices.Contains(r.included, name):
+		return ""
+	case r.toolState.MatchPath(base, isDir), isDir && isEnvironmentOrCache(location):
+		return ToolState
+	case r.isHome && strings.HasPrefix(name, ".") && path.Dir(name) == ".": // every tool keeps its tokens there
+		return ToolState
+	case r.credentials.MatchPath(base, isDir):
+		return Credentials
+	case !r.isIncluded(name) && r.git.ignores(name, isDir):
+		return Ignored
+	case err == nil && holdsCredentials(location, info):
+		return Credentials
+	}
+	return r.checkLink(location)
+}
+
+// checkLink gives a symbolic link the fate of its target, because the archive gets a copy of the target.
+func (r *Rules) checkLink(location string) Reason {
+	if _, err := os.Readlink(location); err != nil {
+		return ""
+	}
+	target, err := filepath.EvalSymlinks(location)
+	if err != nil {
+		return Unreadable
+	}
+	name, _ := filepath.Rel(r.dir, target)
+	if !filepath.IsLocal(name) {
+		return OutsideLink
+	}
+	return r.check(name)
+}
+
+func isEnvironmentOrCache(dir string) bool {
+	markers := []string{"pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"}
+	return slices.ContainsFunc(markers, func(marker string) bool { return exists(filepath.Join(dir, marker)) })
+}
+
+func holdsCredentials(location string, info fs.FileInfo) bool {
+	if isCode(location) || !info.Mode().IsRegular() || info.Size() > maxCredentialBytes {
+		return false
+	}
+	data, _ := os.ReadFile(location) // the listing reports an unreadable file
+	return credentialText.Match(data)
+}
+
+func isCode(name string) bool { return path.Ext(name) == ".py" }

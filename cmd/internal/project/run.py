@@ -1,0 +1,72 @@
+"""Runs a module or a Jupyter notebook for spark-submit, which takes only scripts."""
+import os
+import re
+import runpy
+import sys
+import tempfile
+
+COLOR = re.compile(r"\x1b\[[\d;]*m")
+REPORT = 'Traceback (most recent call last):\n  Notebook "%s", cell [%d]\n%s: %s'
+
+
+def print_output(message):
+    """Copies a cell's output to the job's log while the cell runs."""
+    kind, content = message["msg_type"], message["content"]
+    if kind == "stream":
+        print(content["text"], end="", file=sys.stderr if content["name"] == "stderr" else sys.stdout, flush=True)
+    elif kind in ("execute_result", "display_data") and "text/plain" in content["data"]:
+        print(content["data"]["text/plain"], flush=True)
+    elif kind == "error":
+        print(COLOR.sub("", "\n".join(content["traceback"])), file=sys.stderr, flush=True)
+
+
+def kernel_manager(directory):
+    """Returns the manager of a kernel in this Python, whatever kernel the notebook names."""
+    from jupyter_client import AsyncKernelManager
+    from jupyter_client.kernelspec import KernelSpecManager
+
+    os.environ["IPYTHONDIR"] = directory  # the account may have no home
+    # Any user of the host could subscribe to a kernel's output over TCP. The path of a Unix socket must be short.
+    sockets = "/proc/%d/fd/%d/kernel" % (os.getpid(), os.open(directory, os.O_RDONLY))
+    return AsyncKernelManager(kernel_spec_manager=KernelSpecManager(kernel_dirs=[]), transport="ipc", ip=sockets)
+
+
+def run_notebook(path):
+    import nbformat
+    from nbclient import NotebookClient
+    from nbclient.exceptions import CellExecutionError, DeadKernelError
+
+    class Client(NotebookClient):
+        def process_message(self, message, cell, index):
+            print_output(message)
+            return super().process_message(message, cell, index)
+
+    notebook = nbformat.read(path, as_version=4)
+    for cell in notebook.cells:
+        if cell.cell_type == "code":  # otherwise the cells after a failure would keep the results from the laptop
+            cell.outputs, cell.execution_count = [], None
+    directory = os.path.dirname(os.path.abspath(path))
+    with open(".hearth-notebook-dir", "wb") as f:  # for HearthDifferences.java
+        f.write(os.fsencode(directory))
+
+    client = Client(notebook, km=kernel_manager(tempfile.mkdtemp()), timeout=None, startup_timeout=600)
+    try:
+        client.execute(cwd=directory, cleanup_kc=True)
+    except (CellExecutionError, DeadKernelError) as error:
+        name, text = getattr(error, "ename", "DeadKernelError"), getattr(error, "evalue", "the kernel has died")
+        if name == "SystemExit" and text in ("", "0"):
+            return
+        # Jupyter shows the same number beside the cell after Run All. Package diagnose reads these lines.
+        report = REPORT % (path, client.code_cells_executed, name, COLOR.sub("", text))
+        sys.excepthook = lambda *_: print(report, file=sys.stderr)
+        raise
+    finally:
+        nbformat.write(notebook, os.path.splitext(path)[0] + ".out.ipynb")
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "-m":
+        del sys.argv[:2]
+        runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+    else:
+        run_notebook(sys.argv[1])

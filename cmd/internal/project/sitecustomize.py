@@ -1,0 +1,56 @@
+"""Makes the project around this file importable. Python runs it at startup, because its directory is in PYTHONPATH."""
+import os
+import site
+import sys
+
+SUPPORT = os.path.dirname(os.path.abspath(__file__))
+PROJECT = os.path.dirname(SUPPORT)
+
+
+def read_roots():
+    with open(os.path.join(SUPPORT, "roots"), "rb") as f:
+        return [os.path.normpath(os.path.join(PROJECT, os.fsdecode(line))) for line in f.read().splitlines()]
+
+
+def add_to_path(roots):
+    """Puts the project after the standard library, and before libraries, some of which install a `utils` or `tests`."""
+    own_site = os.path.join(SUPPORT, "site")
+    libraries = [i for i, path in enumerate(sys.path) if path.endswith(("site-packages", "dist-packages"))]
+    first = min(libraries, default=len(sys.path))
+    sys.path[first:first] = roots + [own_site]
+    site.addsitedir(own_site)  # for its .pth files
+
+
+def link_into_current_directory(first_root):
+    """Lets a UDF open conf/app.yml. Spark starts its Python in the executor's directory, or in a session's below it."""
+    current = os.getcwd()
+    extracted_by_spark = os.path.basename(PROJECT) == ".hearth-project"
+    if not extracted_by_spark or os.path.dirname(os.path.realpath(PROJECT)) not in (current, os.path.dirname(current)):
+        return
+    for name in os.listdir(PROJECT):
+        # The current directory comes first in sys.path, but the driver prefers a module beside its script.
+        hides_module = first_root != PROJECT and has_module(first_root, name[:-3] if name.endswith(".py") else name)
+        if name != ".hearth" and not hides_module:
+            try:
+                os.symlink(os.path.join(PROJECT, name), name)
+            except FileExistsError:
+                pass
+
+
+def has_module(root, name):
+    return any(os.path.exists(os.path.join(root, name + suffix)) for suffix in (".py", "/__init__.py"))
+
+
+def activate():
+    sys.path[:] = [path for path in sys.path if os.path.basename(path) != ".hearth"]
+    this = sys.modules.pop(__name__)
+    try:
+        __import__(__name__)  # the next one in sys.path, which this file has hidden
+    finally:  # module site ignores the error if there is none
+        sys.modules.setdefault(__name__, this)
+        roots = read_roots()
+        add_to_path(roots)
+        link_into_current_directory(roots[0])
+
+
+activate()
