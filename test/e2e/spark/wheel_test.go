@@ -33,7 +33,13 @@ func matchClient(version, sparkHome string) string {
 // withUV lets the workers build Python environments, and gives each job one executor.
 func (r *rig) withUV(t *testing.T) *rig {
 	t.Helper()
-	settings := fmt.Sprintf("worker {\nuv = %q\npython_index = %q\n", e2e.UV(t), e2e.PythonWheels(t))
+	return r.withWheels(t, e2e.PythonWheels(t))
+}
+
+// withWheels is withUV with another directory as the index.
+func (r *rig) withWheels(t *testing.T, dir string) *rig {
+	t.Helper()
+	settings := fmt.Sprintf("worker {\nuv = %q\npython_index = %q\n", e2e.UV(t), dir)
 	for _, h := range r.hosts {
 		const file = "/etc/hearth/worker.hcl"
 		h.write(t, file, strings.Replace(e2e.ReadText(t, h.path(file)), "worker {\n", settings, 1))
