@@ -53,6 +53,7 @@ nav:
           - Submit a job: users/spark-jobs.md
           - Notebooks: users/notebooks.md
           - The Python package: users/python-package.md
+          - Projects: users/projects.md
           - Python libraries: users/python-libraries.md
           - Passwords and secrets: users/secrets.md
           - Executors and memory: users/executors.md
