@@ -11,6 +11,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"syscall"
 )
 
 const (
@@ -31,7 +32,8 @@ const (
 	maxIndexBytes = 16 << 20
 )
 
-var reserved = regexp.MustCompile(`^(\.hearth-[^/]*|std(out|err)(\.\d[^/]*)?|hearth-resources\.json)(/|$)`)
+var reserved = regexp.MustCompile(
+	`^(\.hearth-[^/]*|std(out|err)(\.\d[^/]*|\.new|-rotated)?|hearth-resources\.json)(/|$)`)
 
 // Reserved reports whether a worker uses this path in the directory of a process.
 func Reserved(name string) bool { return reserved.MatchString(name) }
@@ -90,7 +92,19 @@ func readIndex(file *os.File) ([]*zip.File, error) {
 		}
 		left -= entry.UncompressedSize64
 	}
-	return archive.File, nil
+	return archive.File, checkFreeSpace(file, MaxBytes-left)
+}
+
+// checkFreeSpace keeps a worker that runs as root from filling the blocks that are reserved for root.
+func checkFreeSpace(file *os.File, bytes uint64) error {
+	var volume syscall.Statfs_t
+	if err := syscall.Fstatfs(int(file.Fd()), &volume); err != nil {
+		return err
+	}
+	if float64(bytes) > float64(volume.Bavail)*float64(volume.Bsize) {
+		return fmt.Errorf("its %d MiB exceed the free space of the worker's disk; send less data", bytes>>20)
+	}
+	return nil
 }
 
 // extractEntry creates no parents, so that MaxEntries also limits the directories.

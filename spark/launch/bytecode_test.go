@@ -80,7 +80,7 @@ func TestBytecode_ReportsWhetherAnExceptionEndedTheDriver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in.useBytecode(env, cache)
+	in.setPythonPath(env, Paths{Bytecode: cache})
 	for program, want := range map[string]bool{
 		"os.chdir('/'); 1/0":                    false,
 		"sys.excepthook = print; 1/0":           false,

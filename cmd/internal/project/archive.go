@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -32,8 +31,8 @@ type Archive struct {
 	Rules    *Rules
 	Listing  Listing
 	Packages []Package
-	// Roots are directories of the project from which Python imports, such as that of the job's script. Write adds the
-	// project's own directory, those of the packages, and src.
+	// Roots are directories of the project from which Python imports, such as that of the job's script. Write adds
+	// those of the packages. The project's own directory and src need no entry, but come after all libraries.
 	Roots []string
 }
 
@@ -46,24 +45,17 @@ func (a *Archive) Write(location string) (err error) {
 	}
 	w := &zipWriter{out: zip.NewWriter(file), written: map[string]bool{"./": true}}
 	defer func() { err = errors.Join(err, w.out.Close(), file.Close()) }()
-	for _, name := range a.Listing.Names("") {
+	for _, name := range a.Listing.sentNames() {
 		if err := w.addFrom(os.DirFS(a.Rules.dir), name, name); err != nil {
 			return err
 		}
 	}
-	a.addRoot(".")
 	for _, p := range a.Packages {
 		if err := a.addPackage(w, p); err != nil {
 			return err
 		}
 	}
-	if exists(filepath.Join(a.Rules.dir, "src")) {
-		a.addRoot("src")
-	}
-	var leftOut []string
-	for _, reason := range []Reason{Ignored, TooLarge, OutsideLink, Unreadable} {
-		leftOut = append(leftOut, a.Listing.Names(reason)...)
-	}
+	leftOut := a.Listing.LeftOut(Ignored, TooLarge, InLargeDir, OutsideLink, Unreadable)
 	return errors.Join(
 		w.addText(rootsFile, 0o600, strings.Join(a.Roots, "\n")),
 		w.addText(leftOutFile, 0o600, strings.Join(leftOut, "\n")),

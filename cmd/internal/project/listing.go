@@ -36,15 +36,17 @@ func (e Entry) IsDir() bool { return strings.HasSuffix(e.Name, "/") }
 // Listing holds the entries of a project. Each directory precedes its contents.
 type Listing []Entry
 
-// Names returns the names of the entries that are left out for a reason, or of those that are sent if it is empty.
-func (l Listing) Names(reason Reason) (names []string) {
+// LeftOut returns the names of the entries that are left out for one of the reasons.
+func (l Listing) LeftOut(reasons ...Reason) (names []string) {
 	for _, e := range l {
-		if e.LeftOut == reason {
+		if slices.Contains(reasons, e.LeftOut) {
 			names = append(names, e.Name)
 		}
 	}
 	return names
 }
+
+func (l Listing) sentNames() []string { return l.LeftOut("") }
 
 // LeftOutAt returns the entry that is left out and is, contains or matches a path or glob.
 func (l Listing) LeftOutAt(pattern string) (Entry, bool) {
@@ -80,7 +82,7 @@ func (r *Rules) List() (Listing, error) {
 		return nil, err
 	}
 	_, bytes := w.entries.Sent()
-	if bytes > projectzip.MaxBytes || len(w.entries.Names("")) > projectzip.MaxEntries {
+	if bytes > projectzip.MaxBytes || len(w.entries.sentNames()) > projectzip.MaxEntries {
 		return nil, r.errTooLarge()
 	}
 	return w.entries, nil
@@ -191,7 +193,7 @@ func (w *walker) limitSize(dir string, first int) {
 	const maxConfigBytes = 100 << 10 // the directory has code, which needs its configuration
 	for i, e := range contents {
 		if w.isOptionalData(e) && e.Size > maxConfigBytes {
-			contents[i].LeftOut = TooLarge
+			contents[i].LeftOut = InLargeDir
 		}
 	}
 }

@@ -2,12 +2,16 @@ package project
 
 import (
 	"archive/zip"
+	"cmp"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -20,48 +24,74 @@ type Package struct {
 	Built time.Time // when the build began
 }
 
-// importRoot returns the directory from which the build has taken a file of the wheel, such as Dir/src, or "".
-func (p Package) importRoot(file string) string {
-	candidates := []string{"src", "."}
-	children, _ := os.ReadDir(p.Dir) // the build has read it
-	for _, child := range children {
-		candidates = append(candidates, child.Name())
-	}
-	for ; file != "."; file = path.Dir(file) { // a generated file belongs where its directory is
-		for _, candidate := range candidates {
-			if root := filepath.Join(p.Dir, candidate); exists(filepath.Join(root, file)) {
-				return root
-			}
+// sourcesOf returns the names from which the build of p may have taken a file of its wheel, or none if the build has
+// generated it. A backend can be told to take a file from anywhere, so the last resort is to compare contents.
+func (r *Rules) sourcesOf(p Package, file *zip.File) (names []string) {
+	for _, root := range []string{"src", "."} {
+		if name, ok := r.Find(filepath.Join(p.Dir, root, file.Name)); ok {
+			return []string{name}
 		}
 	}
-	return ""
+	for _, name := range r.filesOfSize(file.FileInfo().Size()) {
+		data, _ := os.ReadFile(filepath.Join(r.dir, name)) // the build cannot have read it either
+		isEvidence := len(data) > 0 || strings.HasSuffix(name, "/"+file.Name)
+		if isEvidence && crc32.ChecksumIEEE(data) == file.CRC32 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
-func isMetadata(file string) bool {
-	top, _, _ := strings.Cut(file, "/")
-	return path.Ext(top) == ".dist-info"
+// filesOfSize includes the files that are left out, except for those in environments and caches.
+func (r *Rules) filesOfSize(size int64) []string {
+	if r.bySize != nil {
+		return r.bySize[size]
+	}
+	r.bySize = map[int64][]string{}
+	_ = fs.WalkDir(os.DirFS(r.dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return fs.SkipDir
+		}
+		if entry.IsDir() && name != "." && r.checkEntry(name) == ToolState {
+			return fs.SkipDir
+		}
+		if info, err := os.Stat(filepath.Join(r.dir, name)); err == nil && info.Mode().IsRegular() {
+			r.bySize[info.Size()] = append(r.bySize[info.Size()], name)
+		}
+		return nil
+	})
+	return r.bySize[size]
 }
+
+func topOf(file string) string {
+	top, _, _ := strings.Cut(file, "/")
+	return top
+}
+
+func isMetadata(file string) bool { return path.Ext(topOf(file)) == ".dist-info" }
 
 // CheckBuilt returns why a file in the wheel of p must stay on this machine, or "". Most build backends take
 // everything inside a package. p must lie in the directory of the rules.
-func (r *Rules) CheckBuilt(p Package, file string) Reason {
-	if isMetadata(file) {
+func (r *Rules) CheckBuilt(p Package, file *zip.File) (reason Reason) {
+	if isMetadata(file.Name) {
 		return ""
 	}
-	root, found := r.Find(p.importRoot(file))
-	if !found {
-		root = "."
+	sources := r.sourcesOf(p, file)
+	if len(sources) == 0 && r.isKeyFile(file) {
+		return Credentials
 	}
-	name := path.Join(root, file)
-	reason := r.check(name)
-	if reason == "" {
-		reason = r.checkBehindLink(name)
-	}
-	linkedModule := reason == OutsideLink && isCode(file) // a monorepo shares modules in this way
-	if linkedModule || (reason == Ignored && p.hasGenerated(filepath.Join(r.dir, name))) {
-		return ""
+	for _, name := range sources {
+		reason = cmp.Or(r.check(name), r.checkBehindLink(name))
+		generated := reason == Ignored && p.hasGenerated(filepath.Join(r.dir, name))
+		if reason == "" || generated {
+			return ""
+		}
 	}
 	return reason
+}
+
+func (r *Rules) isKeyFile(file *zip.File) bool {
+	return r.credentials.Match(strings.ToLower(file.Name)) || holdsCredentials(file.FileInfo(), file.Open)
 }
 
 // hasGenerated reports whether a module is a result of the build, such as _version.py or compiled code.
@@ -70,7 +100,26 @@ func (p Package) hasGenerated(location string) bool {
 		return true
 	}
 	info, err := os.Stat(location)
-	return isCode(location) && (err != nil || info.ModTime().After(p.Built))
+	return isCode(location) && err == nil && info.ModTime().After(p.Built)
+}
+
+// importRoots maps each top-level name in a wheel to the directory of the project that holds it, such as src.
+func (r *Rules) importRoots(p Package, files []*zip.File) map[string]string {
+	roots := map[string]string{}
+	if _, inProject := r.Find(p.Dir); !inProject {
+		return roots
+	}
+	for _, file := range files {
+		if !isCode(file.Name) || roots[topOf(file.Name)] != "" {
+			continue
+		}
+		for _, name := range r.sourcesOf(p, file) {
+			if root, ok := strings.CutSuffix("./"+name, "/"+file.Name); ok && r.check(name) == "" {
+				roots[topOf(file.Name)] = path.Clean(root)
+			}
+		}
+	}
+	return roots
 }
 
 // addPackage is like an editable installation: a package inside the project is imported from its place there, so that
@@ -81,15 +130,19 @@ func (a *Archive) addPackage(w *zipWriter, p Package) error {
 		return err
 	}
 	defer func() { _ = wheel.Close() }()
+	roots := a.Rules.importRoots(p, wheel.File)
+	for _, root := range slices.Sorted(maps.Values(roots)) {
+		a.addRoot(root)
+	}
 	tooLarge := map[string]bool{}
-	for _, name := range a.Listing.Names(TooLarge) {
+	for _, name := range a.Listing.LeftOut(TooLarge, InLargeDir) {
 		tooLarge[path.Clean(name)] = true
 	}
 	for _, file := range wheel.File {
 		if !fs.ValidPath(file.Name) { // a directory
 			continue
 		}
-		name := path.Join(a.placeOf(p, file.Name), file.Name)
+		name := path.Join(cmp.Or(roots[topOf(file.Name)], siteDir), file.Name)
 		if hasPathOrParent(tooLarge, name) {
 			continue
 		}
@@ -98,16 +151,6 @@ func (a *Archive) addPackage(w *zipWriter, p Package) error {
 		}
 	}
 	return addScripts(w, wheel)
-}
-
-// placeOf returns the entry of sys.path that gets a file of a wheel.
-func (a *Archive) placeOf(p Package, file string) string {
-	root, inProject := a.Rules.Find(p.importRoot(file))
-	if isMetadata(file) || !inProject {
-		return siteDir
-	}
-	a.addRoot(root)
-	return root
 }
 
 func hasPathOrParent(set map[string]bool, name string) bool {

@@ -96,7 +96,7 @@ func Variables(code string) (names []string) {
 // Code returns the text of the Python files that are sent, except for tests.
 func (a *Archive) Code() string {
 	var code strings.Builder
-	for _, name := range a.Listing.Names("") {
+	for _, name := range a.Listing.sentNames() {
 		if isCode(name) && !within(name, "tests") && path.Base(name) != "conftest.py" {
 			text, _ := os.ReadFile(filepath.Join(a.Rules.dir, name)) // Write reports the error
 			code.Write(text)

@@ -3,6 +3,7 @@ package project
 import (
 	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -26,6 +27,7 @@ const (
 	Ignored     Reason = "ignored by Git"
 	Credentials Reason = "may hold a key or password"
 	TooLarge    Reason = "too large"
+	InLargeDir  Reason = "its directory has too much data"
 	OutsideLink Reason = "a link out of the project"
 	Unreadable  Reason = "not a readable file"
 	BadName     Reason = "a name that a job's directory cannot have"
@@ -35,13 +37,15 @@ const (
 const (
 	toolStatePatterns = `.git .hg .svn .jj .venv .tox .nox .pixi .direnv __pycache__ *.pyc *.egg-info .ipynb_checkpoints
 		node_modules .terraform .idea .vscode .ds_store *.swp metastore_db derby.log spark-warehouse
+		.dvc uv.toml pip.conf
 		*.hearth-agent.jar *.hearth-project.zip`
 	credentialPatterns = `*.env .env.* .env-* .env_* .envrc !.env.example !.env.sample !.env.template
 		.ssh .aws .azure .gnupg .kube .docker .netrc .pgpass .my.cnf .pypirc .npmrc .git-credentials .databrickscfg
 		.s3cfg .boto .vault-token kubeconfig kaggle.json *.tfstate *.tfstate.*
 		id_rsa* id_dsa* id_ecdsa* id_ed25519* *.pem *.key *.p8 *.p12 *.pfx *.ppk *.jks *.jceks *.keystore *.keytab
-		credentials !credentials/ *credentials*.json credentials*.yml credentials*.yaml client_secret*.json
-		service?account*.json secrets.json secrets.toml secrets.yml secrets.yaml *.login *.token !*.py`
+		credentials !credentials/ credentials.* *credentials*.json credentials*.yml credentials*.yaml *accesskeys.csv
+		client_secret*.json service?account*.json token.json secrets.* .secrets* *.login *.token .env~ .dbt
+		!*.py !*.md !*.sql`
 )
 
 // credentialText matches a private key, as in the JSON file of a service account, and the secret in the file of
@@ -57,6 +61,7 @@ type Rules struct {
 	included               []string // relative to dir
 	git                    *gitIgnores
 	toolState, credentials *gitignore.Matcher
+	bySize                 map[int64][]string // see filesOfSize
 }
 
 // NewRules returns the rules for a directory. It runs Git, if that is installed.
@@ -165,7 +170,7 @@ func (r *Rules) checkEntry(name string) Reason {
 		return Credentials
 	case !r.isIncluded(name) && r.git.ignores(name, isDir):
 		return Ignored
-	case err == nil && holdsCredentials(location, info):
+	case err == nil && holdsCredentials(info, func() (io.ReadCloser, error) { return os.Open(location) }):
 		return Credentials
 	}
 	return r.checkLink(location)
@@ -181,10 +186,13 @@ func (r *Rules) checkLink(location string) Reason {
 		return Unreadable
 	}
 	name, _ := filepath.Rel(r.dir, target)
-	if !filepath.IsLocal(name) {
-		return OutsideLink
+	switch {
+	case filepath.IsLocal(name):
+		return r.check(name)
+	case isCode(location) && isCode(target): // a monorepo shares modules in this way
+		return ""
 	}
-	return r.check(name)
+	return OutsideLink
 }
 
 func isEnvironmentOrCache(dir string) bool {
@@ -192,11 +200,17 @@ func isEnvironmentOrCache(dir string) bool {
 	return slices.ContainsFunc(markers, func(marker string) bool { return exists(filepath.Join(dir, marker)) })
 }
 
-func holdsCredentials(location string, info fs.FileInfo) bool {
-	if isCode(location) || !info.Mode().IsRegular() || info.Size() > maxCredentialBytes {
+func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool {
+	isProgram := isCode(info.Name()) || path.Ext(info.Name()) == ".ipynb"
+	if isProgram || !info.Mode().IsRegular() || info.Size() > maxCredentialBytes {
 		return false
 	}
-	data, _ := os.ReadFile(location) // the listing reports an unreadable file
+	file, err := open()
+	if err != nil { // the listing reports it
+		return false
+	}
+	defer func() { _ = file.Close() }()
+	data, _ := io.ReadAll(file)
 	return credentialText.Match(data)
 }
 

@@ -13,12 +13,13 @@ def read_roots():
 
 
 def add_to_path(roots):
-    """Puts the project after the standard library, and before libraries, some of which install a `utils` or `tests`."""
+    """Puts the roots between the standard library and other libraries. A guess such as src must hide no library."""
     own_site = os.path.join(SUPPORT, "site")
     libraries = [i for i, path in enumerate(sys.path) if path.endswith(("site-packages", "dist-packages"))]
     first = min(libraries, default=len(sys.path))
     sys.path[first:first] = roots + [own_site]
     site.addsitedir(own_site)  # for its .pth files
+    sys.path += [guess for guess in (PROJECT, os.path.join(PROJECT, "src")) if guess not in roots]
 
 
 def link_into_current_directory(first_root):
@@ -50,7 +51,7 @@ def activate():
         sys.modules.setdefault(__name__, this)
         roots = read_roots()
         add_to_path(roots)
-        link_into_current_directory(roots[0])
+        link_into_current_directory(roots[0] if roots else PROJECT)
 
 
 activate()

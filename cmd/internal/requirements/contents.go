@@ -47,7 +47,7 @@ func (r *Reader) privateFiles(ctx context.Context, p project.Package, wheel *zip
 	}
 	var private []string
 	for _, entry := range wheel.File {
-		if fs.ValidPath(entry.Name) && rules.CheckBuilt(p, entry.Name) != "" {
+		if fs.ValidPath(entry.Name) && rules.CheckBuilt(p, entry) != "" {
 			private = append(private, entry.Name)
 		}
 	}
@@ -56,7 +56,7 @@ func (r *Reader) privateFiles(ctx context.Context, p project.Package, wheel *zip
 	}
 	if len(private) > 0 {
 		r.Warn("not sending %s, because what Git ignores, well-known key files and links to other data stay on this "+
-			"machine; use --secret, or copy the data into the package", model.JoinFirst(private, maxNamedFiles))
+			"machine; use --secret, or commit the data inside the package", model.JoinFirst(private, maxNamedFiles))
 	}
 	if missing := undeclaredData(p.Dir, wheel); len(missing) > 0 {
 		r.Warn("setuptools has left %s out of the package; if the job reads that, list it as package-data",

@@ -25,7 +25,7 @@ func TestReadRequirements_IncludesAndTrims(t *testing.T) {
 		{name: "missing.txt", text: "./lib[x]", err: `missing.txt: "./lib[x]"`},
 		{name: "pylock.toml", text: pylock + wheel("win_amd64") + wheel("macosx_11_0_arm64") + "]", want: pylock + "]"},
 		{name: "loop.txt", text: "--requirement=loop.txt", err: "includes itself"},
-		{name: "ruff.toml", text: "[lint]", err: "name a project's directory"},
+		{name: "ruff.toml", text: "[lint]", err: "use --project"},
 	} {
 		path := filepath.Join(dir, tc.name)
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {

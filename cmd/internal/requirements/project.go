@@ -92,6 +92,9 @@ func (r *Reader) addProject(ctx context.Context, p localPackage) (lines []string
 	own := project.withoutCode(p.path)
 	if project.isPackage(p.path) {
 		own, err = r.addWheel(ctx, p)
+		if err != nil && r.Project != nil && exists(filepath.Join(p.path, "requirements.txt")) {
+			err = fmt.Errorf("%w\nto send the directory without building it, add --requirements requirements.txt", err)
+		}
 		if own == nil {
 			return nil, err
 		}

@@ -70,8 +70,8 @@ func (r *Reader) Read(ctx context.Context, location string) (Environment, error)
 	return r.readFile(ctx, location)
 }
 
-// ReadProject returns the environment of a directory, which extras may follow as in ".[ml]". It is the zero value if
-// the directory declares no dependencies.
+// ReadProject returns the environment of a directory, which extras may follow as in ".[ml]". It has no requirements
+// if the directory declares none.
 func (r *Reader) ReadProject(ctx context.Context, location string) (Environment, error) {
 	dir, extras := CutExtras(location)
 	r.dir = dir
@@ -82,7 +82,10 @@ func (r *Reader) ReadProject(ctx context.Context, location string) (Environment,
 	}
 	if !isProject(dir) {
 		r.warnOfOtherLists(dir)
-		return Environment{}, nil
+		if exists(filepath.Join(dir, ".python-version")) {
+			r.version = versionInUse(dir)
+		}
+		return Environment{Python: model.Python{Version: r.version}}, nil
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {

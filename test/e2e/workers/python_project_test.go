@@ -40,9 +40,14 @@ func (p project) shell(script string) {
 	runIn(p.t, ".", "sh", "-ec", script)
 }
 
-func (p project) run(requirements, script string, flags ...string) e2e.Result {
+// run takes a project or a requirements file.
+func (p project) run(source, script string, flags ...string) e2e.Result {
 	p.t.Helper()
-	args := append([]string{"submit", "--follow", "--private-dir", "--retries", "0", "--requirements", requirements}, flags...)
+	flag := "--project"
+	if strings.HasSuffix(source, ".txt") {
+		flag = "--requirements"
+	}
+	args := append([]string{"submit", "--follow", "--private-dir", "--retries", "0", flag, source}, flags...)
 	return p.Run(p.t, append(args, "--", "sh", "-ec", script)...)
 }
 
@@ -62,18 +67,23 @@ func TestPythonProject_AnEditInstallsNoDependency(t *testing.T) {
 			p := newProject(t, tool)
 			p.publishAs(t, "humanize", "4.99", "") // newer than the lock, and broken
 			p.publishAs(t, "shop", "9", "")        // a stranger's
-			p.shell("cp .env src/shop")
-			first := p.want(p.run(".", greet+`; ! grep -r swordfish "$VIRTUAL_ENV"`), "hello 1st")
-			first.WantCode(t, 0).WantStderr(t, "not sending shop/.env")
+			p.shell(`for f in .env .env-prod id_rsa client.pem credentials.json own.yml; do cp .env src/shop/$f; done
+				printf 'data\nown.yml' >.gitignore`)
+			const noPassword = `; ! grep -r 'swordf[i]sh' . "$VIRTUAL_ENV"`
+			first := p.want(p.run(".", greet+`; python -c 'import importlib.metadata as m; m.version("shop")'`+noPassword), "hello 1st")
+			first.WantCode(t, 0).WantStderr(t, "not sending .env, src/shop/.env")
 			_, dependency, _ := strings.Cut(first.Stdout, "\n")
 
 			p.shell("echo hi >src/shop/greeting.txt")
-			p.want(p.run(".", greet), "hi 1st\n"+dependency).WantStderr(t, "uploading shop-0.1.0")
-			p.shell("touch src/shop/*; echo '-e .' >requirements.txt")
-			if r := p.want(p.run("requirements.txt", greet), "hi 1st\n"+dependency); strings.Contains(r.Stderr, "uploading") {
+			p.want(p.run(".", greet), "hi 1st\n"+dependency).WantStderr(t, "uploading my shöp.zip")
+			p.shell("touch src/shop/*")
+			if r := p.want(p.run(".", greet), "hi 1st\n"+dependency); strings.Contains(r.Stderr, "uploading") {
 				t.Errorf("the same code was uploaded again: %s", r.Stderr)
 			}
-			p.awaitLines(t, "pip install", 3) // the dependencies, and two versions of the project
+			p.awaitLines(t, "pip install", 1)
+
+			p.shell("echo '-e .' >requirements.txt")
+			p.want(p.run("requirements.txt", greet+noPassword), "hi 1st\n").WantCode(t, 0).WantStderr(t, "not sending shop/.env")
 		})
 	}
 }
@@ -81,9 +91,9 @@ func TestPythonProject_AnEditInstallsNoDependency(t *testing.T) {
 func TestPythonProject_SchedulesAndRerunsKeepTheirCode(t *testing.T) {
 	testtier.Long(t)
 	p := newProject(t, "uv")
-	p.Run(t, "submit", "--private-dir", "--name", "nightly", "--schedule", "@yearly", "--requirements", ".", "--", "shop").WantCode(t, 0)
+	p.Run(t, "submit", "--private-dir", "--name", "nightly", "--schedule", "@yearly", "--project", ".", "--", "shop").WantCode(t, 0)
 	p.shell("echo hi >src/shop/greeting.txt")
-	p.want(p.run("pyproject.toml", "shop", "--name", "once"), "hi 1st")
+	p.want(p.run(".", "shop", "--name", "once"), "hi 1st")
 	p.shell("rm -r src")
 	p.want(p.Run(t, "schedule", "run", "--follow", "nightly"), "hello 1st")
 	p.want(p.Run(t, "rerun", "--follow", "once"), "hi 1st")
@@ -123,7 +133,9 @@ func TestPythonProject_SetuptoolsAndCommandsOfDependencies(t *testing.T) {
 	p.shell(`mkdir src/pkg; touch src/pkg/__init__.py src/pkg/query.sql; ln -s ../../data/private.csv src/pkg
 		echo 'include src/pkg/*.csv' >MANIFEST.in; sed -i 's/name=/include_package_data=True, &/' setup.py
 		cd ..; uv init -q --bare --name parent; uv lock -q`)
-	p.run(".", `python -c 'import kept, shop'; ! python -c 'import deleted' && ! grep -r swordfish "$VIRTUAL_ENV"`).
+	p.run(".", `python -c 'import importlib.resources as r; r.files("pkg").joinpath("query.sql").read_text()'`).WantCode(t, 0)
+	p.shell("echo '-e .' >own.txt; echo data >.gitignore")
+	p.run("own.txt", `python -c 'import kept, shop'; ! python -c 'import deleted' && ! grep -r swordfish "$VIRTUAL_ENV"`).
 		WantCode(t, 0).WantStderr(t, "not sending pkg/private.csv").WantStderr(t, "left pkg/query.sql out")
 }
 
@@ -159,7 +171,7 @@ func TestPythonProject_ScriptsAndErrors(t *testing.T) {
 	p.shell(`echo 'import shop; shop.main()' | tee jobs/bare.py >jobs/local.py; uv add -q --script jobs/local.py .
 		printf '%s\n' '# /// script' '# requires-python = ">=3.9, <4"' '# dependencies = ["lib<2"]' '# ///' 'import lib' >jobs/inline.py
 		sed s/3.9,/3.99,/ jobs/inline.py >jobs/future.py`)
-	script("bare.py").WantCode(t, 1).WantStderr(t, "add --project .\n")
+	script("bare.py").WantCode(t, 1).WantStderr(t, "hearth submit --project . --follow")
 	p.want(script("inline.py"), "lib 1.0")
 	p.want(script("local.py"), "hello 1st")
 	script("future.py").WantCode(t, 1).WantStderr(t, "3.99")

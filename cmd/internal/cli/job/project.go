@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -82,6 +83,7 @@ func printListing(w io.Writer, listing project.Listing) error {
 }
 
 func projectRules(ctx context.Context, dir string, include []string) (*project.Rules, error) {
+	dir, _ = requirements.CutExtras(dir)
 	rules, err := project.NewRules(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -96,15 +98,16 @@ func projectRules(ctx context.Context, dir string, include []string) (*project.R
 
 // openProject prepares f.contents. The job's script is always sent, and its siblings can be imported.
 func (f *pythonFlags) openProject(ctx context.Context, env []string) error {
-	dir, _ := requirements.CutExtras(f.project)
-	rules, err := projectRules(ctx, dir, f.include)
+	rules, err := projectRules(ctx, f.project, f.include)
 	if err != nil {
 		return err
 	}
 	f.contents, f.reader.Project = &project.Archive{Rules: rules}, rules
 	if name, ok := rules.Find(f.script); ok && isProgramFile(name) {
 		f.script, f.scriptInProject = filepath.Join(rules.Dir(), name), name
-		f.contents.Roots = []string{path.Dir(name)}
+		target, _ := filepath.EvalSymlinks(f.script) // Python looks beside the target of a link
+		resolved, _ := rules.Find(target)
+		f.contents.Roots = []string{path.Dir(cmp.Or(resolved, name))}
 		err = rules.Include(f.script)
 	} else if current, ok := rules.Find("."); ok { // as for a module or a kernel
 		f.contents.Roots = []string{current}
@@ -141,19 +144,21 @@ func (f *pythonFlags) packProject(cmd *cobra.Command, packages []project.Package
 }
 
 func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
-	const include = "use --include PATH if the job needs that"
+	const include = "to send a path anyway, use --include"
+	const large = "the job's copy of the data is incomplete, so use shared storage or --include"
 	for _, kind := range []struct {
 		reason         project.Reason
 		prefix, advice string
 	}{
 		{project.Ignored, "", include},
-		{project.Credentials, "warning: ", "use --secret, or --include PATH to send that unencrypted"},
-		{project.TooLarge, "warning: ", "use shared storage, or --include PATH to send that with each edit"},
+		{project.Credentials, "warning: ", "use --secret, or --include to send a file unencrypted"},
+		{project.TooLarge, "warning: ", large},
+		{project.InLargeDir, "warning: ", large},
 		{project.OutsideLink, "warning: ", include},
-		{project.Unreadable, "warning: ", "repair that, or list it in .gitignore"},
-		{project.BadName, "warning: ", "rename that"},
+		{project.Unreadable, "warning: ", "repair the file, or list it in .gitignore"},
+		{project.BadName, "warning: ", "rename the file"},
 	} {
-		if names := listing.Names(kind.reason); len(names) > 0 {
+		if names := listing.LeftOut(kind.reason); len(names) > 0 {
 			shown := safetext.Line(model.JoinFirst(names, maxNamedPaths))
 			cmd.PrintErrf("hearth: %snot sending %s (%s); %s\n", kind.prefix, shown, kind.reason, kind.advice)
 		}
@@ -173,4 +178,13 @@ func (f *workFlags) loadJob(cmd *cobra.Command, s cmdutil.Streams, script string
 	f.local.artifacts = append(f.local.artifacts, file.Artifact(projectzip.Name))
 	f.python.temporary.uploads = append(f.python.temporary.uploads, file)
 	return err
+}
+
+// relocateScript makes a command run the job's copy of a script in the project, such as ./etl.py for shop/etl.py.
+func (f *pythonFlags) relocateScript(argv []string, script string) []string {
+	i := slices.IndexFunc(argv, func(arg string) bool { return filepath.Clean(arg) == script })
+	if i < 0 || f.scriptInProject == "" {
+		return argv
+	}
+	return slices.Replace(slices.Clone(argv), i, i+1, "./"+f.scriptInProject)
 }

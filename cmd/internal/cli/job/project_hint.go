@@ -25,7 +25,8 @@ var (
 	missingFile   = regexp.MustCompile(`(?i)no such file|not exist|not.?found|non-existent|was not sent`)
 	// pathInText matches a quoted name, or a word with a slash or an extension.
 	pathInText = regexp.MustCompile(`'[^']+'|[^\s'":]*[./][^\s'":]*[\w*]`)
-	// workerDir matches the directory of a process, part of which a job's reason may have lost.
+	// workerDir matches the directory of a process, part of which a job's reason may have lost. It ends as in
+	// /0/.hearth-project/, /driver-20270103062507-0003/1/, /.../1/ or /.../.
 	workerDir = regexp.MustCompile(`^.*/\.hearth-project/|^.*?(?:-\d{4,}|\.\.\.)/\d+/|^.*\.\.\./`)
 )
 
@@ -70,7 +71,7 @@ func (f *pythonFlags) suggestProject(cmd *cobra.Command, s cmdutil.Streams, reas
 			safetext.Line(entry.Name), entry.LeftOut, commandWith(s, "--include", filepath.Join(dir, entry.Name)))
 	case missingModule.MatchString(reason):
 		cmd.PrintErrln("hearth: the job has your project, but only the libraries that it declares, without the " +
-			"development ones; add the module's package with `uv add`, or to requirements.txt")
+			"development ones; use `uv add PACKAGE`, or name a complete list with --requirements")
 	}
 }
 
@@ -108,7 +109,7 @@ func hasMatch(dir, pattern string) bool {
 // that is only the file.
 func (f *pythonFlags) leftOutFor(reason string) (project.Entry, bool) {
 	for _, missing := range missingPaths(reason) {
-		for _, root := range f.contents.Roots {
+		for _, root := range append([]string{".", "src"}, f.contents.Roots...) {
 			name := path.Join(root, missing)
 			entry, found := f.contents.Listing.LeftOutAt(name)
 			if !found {

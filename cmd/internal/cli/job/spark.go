@@ -310,7 +310,8 @@ func (f *sparkFlags) ship(what, location string, ps *problems) string {
 	path, _, _ := strings.Cut(location, "#")
 	name := filepath.Base(path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		ps.add(fmt.Errorf("%s %q: must be a regular file; to send a directory with its layout, use --project", what, path))
+		ps.add(fmt.Errorf("%s %q: must be a regular file; for a local directory use --project, "+
+			"and for a remote one use a URL", what, path))
 	} else if err := f.local.add(path, name); err != nil {
 		ps.add(fmt.Errorf("%s %q: %w; for a remote file, use a URL such as file:/PATH", what, path, err))
 	}

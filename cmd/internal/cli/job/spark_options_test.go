@@ -15,6 +15,15 @@ import (
 // parseSpark parses a valid command line that starts with the variables to set.
 func parseSpark(t *testing.T, line string) (f *sparkFlags, req submit.Request, stderr string) {
 	t.Helper()
+	f, req, stderr, err := tryParseSpark(t, line)
+	if err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	return f, req, stderr
+}
+
+func tryParseSpark(t *testing.T, line string) (f *sparkFlags, req submit.Request, stderr string, err error) {
+	t.Helper()
 	var s cmdutil.Streams
 	words := strings.Fields(line)
 	for ; !strings.HasPrefix(words[0], "-") && strings.Contains(words[0], "="); words = words[1:] {
@@ -24,14 +33,14 @@ func parseSpark(t *testing.T, line string) (f *sparkFlags, req submit.Request, s
 	f, cmd := &sparkFlags{}, &cobra.Command{}
 	cmd.SetErr(&out)
 	f.bind(cmd)
-	err := cmd.ParseFlags(words)
+	cmd.SetContext(t.Context())
+	t.Cleanup(f.python.close)
+	s.Args = append([]string{"spark", "submit"}, words...)
+	err = cmd.ParseFlags(words)
 	if err == nil {
 		req, err = f.request(cmd, s, cmd.Flags().Args())
 	}
-	if err != nil {
-		t.Fatalf("%s: %v", line, err)
-	}
-	return f, req, out.String()
+	return f, req, out.String(), err
 }
 
 // chdirWith changes to a new directory that holds files, and the subdirectory conf.

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -91,6 +92,19 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 	return pythonCommand(s, cmd, &python, call)
 }
 
+const archivesProperty = "spark.archives"
+
+// dropProject undoes an earlier copyProject, whose code may be stale.
+func dropProject(props map[string]string) {
+	isProject := func(entry string) bool { return strings.HasSuffix(entry, "#"+projectzip.SparkAlias) }
+	archives := strings.Split(props[archivesProperty], ",")
+	if len(archives) == 1 && isProject(archives[0]) {
+		delete(props, archivesProperty)
+	} else if len(archives) > 1 {
+		props[archivesProperty] = strings.Join(slices.DeleteFunc(archives, isProject), ",")
+	}
+}
+
 // copyProject keeps a project's archive, if there is one, where a client-mode driver serves it to its executors.
 func copyProject(archive, to string, props map[string]string) error {
 	if archive == "" {
@@ -104,7 +118,7 @@ func copyProject(archive, to string, props map[string]string) error {
 	if err != nil {
 		return err
 	}
-	props["spark.archives"] = (&url.URL{Path: to, Fragment: projectzip.SparkAlias}).String()
+	props[archivesProperty] = (&url.URL{Path: to, Fragment: projectzip.SparkAlias}).String()
 	return atomicfile.Write(to, data, 0o600)
 }
 
@@ -162,6 +176,7 @@ func updateProperties(
 	// What an earlier call has derived is not the user's choice either.
 	props = submit.Request{Properties: props}.WithShuffleService(nil).Properties
 	guard.Unconfigure(props)
+	dropProject(props)
 	props = sparkconf.Merge(props, changes)
 	copied := submit.CopyDefaults(props, site.settings.SparkDefaults)
 	sized, size, err := site.executorDefaults(props, env)

@@ -93,9 +93,11 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer f.python.close()
-			if err := f.loadJob(cmd, s, scriptOf(args, f.chdir, f.files)); err != nil {
+			script := scriptOf(args, f.chdir, f.files)
+			if err := f.loadJob(cmd, s, script); err != nil {
 				return err
 			}
+			args = f.python.relocateScript(args, script)
 			spec, err := f.spec(cmd.Context(), cmd.Flags(), s, args)
 			if err != nil {
 				return err

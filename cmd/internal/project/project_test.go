@@ -1,0 +1,156 @@
+package project
+
+import (
+	"archive/zip"
+	"bytes"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// shell runs a script in the current directory. Its command "new" creates empty files with their parents.
+func shell(t *testing.T, script string) {
+	t.Helper()
+	const functions = `new() { for f; do mkdir -p "$(dirname "$f")"; touch "$f"; done; }
+		big() { n=$1; shift; new "$@"; for f; do dd if=/dev/null of="$f" bs=1048576 seek=$n 2>/dev/null; done; };`
+	if out, err := exec.Command("sh", "-ec", functions+script).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+// newProject runs a script in ~/project, which stays the current directory.
+func newProject(t *testing.T, script string) {
+	t.Helper()
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("XDG_CONFIG_HOME", "")
+	t.Chdir(os.Getenv("HOME"))
+	shell(t, "mkdir project; cd project\n"+script)
+	t.Chdir("project")
+}
+
+func list(t *testing.T, dir string, include ...string) *Archive {
+	t.Helper()
+	rules, err := NewRules(t.Context(), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range include {
+		if err := rules.Include(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listing, err := rules.List()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Archive{Rules: rules, Listing: listing}
+}
+
+func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
+	for name, tc := range map[string]struct{ script, include, want string }{
+		"keys without Git": {
+			script: `new p/credentials.json p/id_rsa p/Client.PEM p/.env-prod .env .aws/config ann.login .env.example credentials/a.py
+				echo '{"k": "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQEFAASC"}' >gcp.json; echo spark.authenticate.secret=x >spark.conf`,
+			want: ".env.example credentials/a.py",
+		},
+		"environments": {script: "new any/pyvenv.cfg any/x conda/conda-meta/x __pycache__/a env/prod.yml", want: "env/prod.yml"},
+		"exceptions to a pattern": {
+			script: `printf 'data/**\n!data/**/\n!data/raw/a.csv\n' >.gitignore; new data/raw/a.csv data/raw/b.csv data/c`,
+			want:   "data/raw/a.csv",
+		},
+		"nested patterns":         {script: "new a/x a/y b/x b/y; echo y >.gitignore; printf 'x\\n!y' >a/.gitignore", want: "a/y b/x"},
+		"tracked anyway":          {script: "git init -q; new d/a d/b; git add d/a; echo d >.gitignore", want: "d/a"},
+		"inside a repository":     {script: "git init -q ..; echo project/a >../.gitignore; echo b >../.git/info/exclude; new a b c", want: "c"},
+		"ignored as a whole":      {script: "git init -q ..; echo '*' >../.gitignore; new a", want: "a"},
+		"in an ignored directory": {script: "git init -q ..; printf 'project\\na' >../.gitignore; new a b", want: "b"},
+		"any case":                {script: "git init -q; git config core.ignoreCase true; printf '*.csv\\nB' >.gitignore; new A.CSV b c", want: "c"},
+		"a nested repository":     {script: "git init -q d; echo a >d/.git/info/exclude; new d/a d/b", want: "d/b"},
+		"the user's excludes":     {script: "new a b ../.config/git/ignore; echo a >../.config/git/ignore", want: "b"},
+		"links": {
+			script: "new ../out d/a d/b .env; echo /d/b >.gitignore; ln -s ../out o; ln -s .env e; ln -s d l; ln -s .. d/up; ln -s no gone; mkfifo f",
+			want:   "d/a l/a",
+		},
+		"a large file":          {script: "big 300 data/all; new data/sample", want: "data/sample"},
+		"a large directory":     {script: "big 9 $(seq -f data/raw/%g 6); new data/sample", want: "data/sample"},
+		"data beside code":      {script: "big 9 $(seq 6); new a.py app.yml", want: "a.py app.yml"},
+		"an included file":      {script: "echo d >.gitignore; new d/e/a d/e/b d/c", include: "d/e/a", want: "d/e/a"},
+		"an included key":       {script: "new .aws/a .aws/b ca.pem", include: ".aws/a ca.pem", want: ".aws/a ca.pem"},
+		"an included directory": {script: "echo d >.gitignore; big 60 d/a; new d/id_rsa ../x; ln -s ../../x d", include: "d", want: "d/a"},
+		"an included link":      {script: "new ../d/a ../d/.env; ln -s ../d .", include: "d", want: "d/a"},
+		"the worker's names":    {script: "new stdout .hearth/roots .hearth-secret a/stdout", want: "a/stdout"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			newProject(t, tc.script)
+			listing := list(t, ".", strings.Fields(tc.include)...).Listing
+			files := slices.DeleteFunc(listing.sentNames(), func(name string) bool {
+				return strings.HasSuffix(name, "/") || strings.HasSuffix(name, ".gitignore")
+			})
+			if got := strings.Join(files, " "); got != tc.want {
+				t.Errorf("got %q, want %q: %v", got, tc.want, listing)
+			}
+		})
+	}
+}
+
+func TestList_LeavesTheHiddenFilesOfAHome(t *testing.T) {
+	newProject(t, "new ../.config/tool/token ../.bash_history a.py")
+	if got := list(t, "..").Listing.sentNames(); !slices.Equal(got, []string{"project/", "project/a.py"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestArchive_DependsOnlyOnTheContents(t *testing.T) {
+	newProject(t, "new src/a.py conf/b; mkdir out")
+	pack := func() []byte {
+		if err := list(t, ".").Write("../p.zip"); err != nil {
+			t.Fatal(err)
+		}
+		data, _ := os.ReadFile("../p.zip")
+		return data
+	}
+	first := pack()
+	shell(t, "touch -t 202001010000 src/a.py; new src/__pycache__/a.pyc")
+	if !bytes.Equal(first, pack()) {
+		t.Error("the archive has changed without an edit")
+	}
+	shell(t, "echo 1 >conf/b")
+	if bytes.Equal(first, pack()) {
+		t.Error("the archive lacks an edit")
+	}
+	archive, _ := zip.NewReader(bytes.NewReader(first), int64(len(first)))
+	if _, err := fs.Stat(archive, "out"); err != nil {
+		t.Errorf("the empty directory is missing: %v", err)
+	}
+}
+
+func TestCheckBuilt_KeepsIgnoredFilesOutOfAWheel(t *testing.T) {
+	want := map[string]Reason{"__init__.py": "", "_version.py": "", "local.py": Ignored, "local.yml": Ignored, "id_rsa": Credentials}
+	var data bytes.Buffer
+	w := zip.NewWriter(&data)
+	for name := range want {
+		file, _ := w.Create("p/" + name)
+		_, _ = file.Write([]byte(name))
+	}
+	_ = w.Close()
+	wheel, _ := zip.NewReader(bytes.NewReader(data.Bytes()), int64(data.Len()))
+
+	for source, root := range map[string]string{"p": ".", "src/p": "src", "python/lib/p": "python/lib", "renamed": ""} {
+		newProject(t, `printf '_version.py\nlocal.*' >.gitignore; mkdir -p `+source+`; cd `+source+`
+			for f in __init__.py _version.py local.py local.yml id_rsa; do printf $f >$f; done; touch -t 202001010000 local.py`)
+		dir, _ := filepath.Abs(".")
+		rules, built := list(t, ".").Rules, Package{Dir: dir, Built: time.Now().Add(-time.Hour)}
+		for _, file := range wheel.File {
+			if got := rules.CheckBuilt(built, file); got != want[filepath.Base(file.Name)] {
+				t.Errorf("%s from %s: got %q, want %q", file.Name, source, got, want[filepath.Base(file.Name)])
+			}
+		}
+		if got := rules.importRoots(built, wheel.File)["p"]; got != root {
+			t.Errorf("%s is imported from %q, want %q", source, got, root)
+		}
+	}
+}
