@@ -50,6 +50,7 @@ func TestNames_AreTheSameInGo(t *testing.T) {
 	for _, pattern := range patterns {
 		goSource.WriteString(readAll(t, pattern))
 	}
+	goSource.WriteString(readAll(t, "../../internal/projectzip/*.go") + readAll(t, "../../cmd/internal/project/*.py"))
 	inGo := strings.ToLower(goSource.String()) // as in headers
 	for _, match := range sharedName.FindAllStringSubmatch(readAll(t, "*/*.java")+readAll(t, "*/*.py"), -1) {
 		name := match[1]
