@@ -96,7 +96,7 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
 CI_STEPS        := lint generated site alerts test long python e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) macos flood month race e2e-long upgrade spark-long packages
+CHECK_ALL_STEPS := $(CI_STEPS) long-worker macos flood month race e2e-long upgrade spark-long packages
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
 STEPS  ?=
@@ -131,9 +131,15 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 
 .PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps
 
+long_without_worker = $(filter-out ./workerd,$(call long_tests,$(PACKAGES)))
+
 # What make test leaves out.
 long: $(TOOLS)/gotestsum
-	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip ^TestSimFlood_ $(call long_tests,$(PACKAGES)))
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip ^TestSimFlood_ $(long_without_worker))
+
+# These take over four minutes, which make ci cannot spare.
+long-worker: $(TOOLS)/gotestsum
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,./workerd))
 
 # make test checks that every endpoint has an entry in these simulations.
 flood: $(TOOLS)/gotestsum
@@ -152,7 +158,7 @@ fuzz:
 	@$(MAKE) hunt RUN=^Fuzz FUZZTIME=2m BUDGET=2h
 
 # The packages whose tests also run on macOS. Most other tests start a worker.
-MACOS_PACKAGES := $(addprefix ./cmd/internal/,cli/job cli/cmdutil cli/operator bundle loginfile)
+MACOS_PACKAGES := $(addprefix ./cmd/internal/,cli/job cli/cmdutil cli/operator bundle loginfile project)
 # Nothing here shares the build cache with the other steps, so it compiles one architecture, without optimization.
 go_macos = GOGC=400 GOOS=darwin GOARCH=arm64 $(GO) $(1) -gcflags='all=-N -l -dwarf=false'
 
