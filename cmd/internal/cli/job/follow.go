@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/api/logsearch"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -63,7 +64,7 @@ func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.Execut
 		add(e)
 	}
 	for id := range p.part().EvictedIDs {
-		add(evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}))
+		add(logsearch.Process{Ref: model.ExecutorRef{Job: model.JobID(p.id), Executor: id}}.View())
 	}
 	slices.SortFunc(out, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	return out
@@ -79,11 +80,6 @@ func (p progress) terminatedIDs() map[model.ExecutorID]bool {
 		ids[e.ID] = e.Terminal
 	}
 	return ids
-}
-
-// evictedView is all that is known about a process whose record is evicted.
-func evictedView(ref model.ExecutorRef) api.ExecutorView {
-	return api.ExecutorView{Job: ref.Job, ID: ref.Executor, Terminal: true}
 }
 
 // describe names an executor with what is known about it.
@@ -188,7 +184,7 @@ func (f *follower) update(ctx context.Context, p progress, tail logTail) {
 		f.start(ctx, p, e, tail)
 	}
 	for id, x := range f.active {
-		e := evictedView(model.ExecutorRef{Job: model.JobID(p.id), Executor: id}) // unless it is listed
+		e := logsearch.Process{Ref: model.ExecutorRef{Job: model.JobID(p.id), Executor: id}}.View() // if unlisted
 		byID := func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }
 		if i, ok := slices.BinarySearchFunc(p.executors, id, byID); ok {
 			e = p.executors[i]
