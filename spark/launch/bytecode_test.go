@@ -56,11 +56,12 @@ sys.addaudithook(lambda event, args: event == "compile" and "pyspark" in str(arg
 }
 
 func TestProcess_AppendsBytecodeToPythonPath(t *testing.T) {
-	for _, c := range []struct{ worker, job, want string }{{"", "", "/b.zip"}, {"/w", "", "/w:/b.zip"}, {"/w", "PYTHONPATH=/j", "/j:/b.zip"}} {
+	for _, c := range []struct{ worker, job, want string }{{"", "", ""}, {"/w", "", "/w:"}, {"/w", "PYTHONPATH=/j", "/j:"}} {
+		c.want = ".hearth-project/.hearth:/d/.hearth-project/.hearth:" + c.want + "/d/.hearth-python:/b.zip"
 		in, executor := testInstallation(), &wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}
 		in.Env["PYTHONPATH"], executor.Spec.Command.Env = c.worker, []string{c.job}
 		for _, o := range []*wire.LaunchRequest{executor, driverRequest(nil, c.job)} {
-			if p, err := in.Process(o, Node{}, Paths{Bytecode: "/b.zip", Open: os.Open}); err != nil || p.Env["PYTHONPATH"] != c.want {
+			if p, err := in.Process(o, Node{}, Paths{Dir: "/d", Bytecode: "/b.zip", Open: os.Open}); err != nil || p.Env["PYTHONPATH"] != c.want {
 				t.Errorf("%+v: got %q, %v", c, p.Env["PYTHONPATH"], err)
 			}
 		}

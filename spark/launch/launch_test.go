@@ -187,9 +187,10 @@ func TestProcess_Executor(t *testing.T) {
 		Env: Env{
 			"SPARK_HOME": "/spark", "JAVA_HOME": "/jdk21", "LD_LIBRARY_PATH": "/lib:/env:/worker", "_SPARK_AUTH_SECRET": "s3",
 			"SPARK_EXECUTOR_DIRS": "/d1:/d2", "SPARK_LOG_URL_STDOUT": "http://w/logs/stdout", "SPARK_LOG_URL_STDERR": "http://w/logs/stderr",
+			"PYTHONPATH": ".hearth-project/.hearth:/work/.hearth-project/.hearth:/work/.hearth-python",
 			heapBytesVar: "629145600", "SPARK_LOCAL_HOSTNAME": "node7",
 		},
-		Files: []model.File{{Name: ".hearth-agent.jar", Mode: 0o600, Data: jvm.AgentJar()}},
+		Files: []model.File{{Name: ".hearth-agent.jar", Mode: 0o600, Data: jvm.AgentJar()}, jvm.PythonClient()},
 	})
 }
 

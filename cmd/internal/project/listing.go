@@ -53,7 +53,8 @@ func (l Listing) LeftOutAt(pattern string) (Entry, bool) {
 	for _, e := range l {
 		name := path.Clean(e.Name)
 		matches, _ := path.Match(pattern, name)
-		if e.LeftOut != "" && (matches || within(pattern, name)) {
+		covers := matches || within(pattern, name)
+		if e.LeftOut != "" && covers {
 			return e, true
 		}
 	}
