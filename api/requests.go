@@ -243,7 +243,7 @@ const (
 // Stored reports whether s is a stream that workers store and archive, which LogProgress is not.
 func (s LogStream) Stored() bool { return s == LogStdout || s == LogStderr || s == LogEvents }
 
-// Readable reports whether a LogRequest may name s.
+// Readable reports whether s is open to those who may read a job's logs. See also IsFiles.
 func (s LogStream) Readable() bool { return s.Stored() || s == LogProgress }
 
 // LogRequest selects part of an executor's output.
@@ -252,6 +252,9 @@ type LogRequest struct {
 	Stream LogStream
 	Offset int64 // in bytes; a negative offset is relative to the end
 	Follow bool
+	// Path and Version are for LogFileList and LogFile.
+	Path    string
+	Version int64
 }
 
 // A worker starts each stderr log with two lines: LogHeaderStart and the command, then LogHeaderRule.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
@@ -57,6 +58,30 @@ func taskDirectory(work string, t *wire.ExecTask) (string, error) {
 }
 
 func attemptName(t *wire.ExecTask) string { return fmt.Sprintf("%d-%d", t.ID, t.Attempt) }
+
+// warnOfDiscardedFiles returns a line for the stderr of a task that has created a file in a private directory and
+// returns none. Only an executor's first such task gets it, because a run can have millions.
+func (x *executor) warnOfDiscardedFiles(t *wire.ExecTask, dir string) (warning string) {
+	isPrivate := dir == filepath.Join(x.cfg.WorkDir, tasksDir, attemptName(t))
+	if !isPrivate || len(t.Return) > 0 || x.warnedOfFiles.Load() {
+		return ""
+	}
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, _ error) error {
+		if entry == nil || entry.Name() == "__pycache__" {
+			return fs.SkipDir
+		}
+		isInput := slices.ContainsFunc(t.Files, func(f model.File) bool { return path.Clean(f.Name) == name })
+		if isInput || !entry.Type().IsRegular() {
+			return nil
+		}
+		if !x.warnedOfFiles.Swap(true) {
+			warning = fmt.Sprintf("hearth: warning: files such as %q are deleted with each task's private directory; "+
+				"copy them back with --return\n", name)
+		}
+		return fs.SkipAll
+	})
+	return warning
+}
 
 // removeTree removes dir even if the task made parts of it read-only.
 func removeTree(dir string) error {

@@ -86,6 +86,7 @@ func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (outpu
 	warning := x.procs.awaitBackground(p, out)
 	end := x.procs.cleanUp(p)
 	output = out.finish()
+	warning += x.warnOfDiscardedFiles(&t.spec, dir)
 	_, _ = output[1].Write([]byte(warning)) // never fails
 	res.Outcome = wire.TaskDone
 	if signalled {

@@ -36,7 +36,12 @@ func serveLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[pb.LogChunk], rea
 }
 
 func checkLogRequest(r api.LogRequest) error {
-	if !r.Stream.Readable() {
+	if r.Path != "" {
+		if err := api.CheckFilePath(r.Path); err != nil {
+			return err
+		}
+	}
+	if !r.Stream.Readable() && !r.Stream.IsFiles() {
 		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q",
 			r.Ref, model.ErrInvalid, r.Stream, api.LogStdout, api.LogStderr)
 	}

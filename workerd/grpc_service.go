@@ -8,6 +8,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/leftfiles"
 	"github.com/hearthd/hearth/workerd/proclog"
 )
 
@@ -15,6 +16,7 @@ import (
 type service struct {
 	agent *agent
 	logs  *proclog.Reader
+	files *leftfiles.Reader
 }
 
 var _ rpc.WorkerService = (*service)(nil)
@@ -30,5 +32,8 @@ func (s *service) Identify(ctx context.Context) (wire.WorkerIdentity, error) {
 
 // ReadLog streams an executor's output, including that of executors from earlier incarnations.
 func (s *service) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
+	if req.Stream.IsFiles() {
+		return s.files.Read(ctx, req, send)
+	}
 	return s.logs.Read(ctx, req, send)
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/leftfiles"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -63,6 +64,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).placeArtifacts, cleanUp: launcher.RemoveArtifacts},
 		{run: (*launching).placeSecrets, cleanUp: launcher.RemoveSecrets},
 		{run: (*launching).extractProject},
+		{run: (*launching).recordInputs},
 		{run: (*launching).assignToUser}, // no later step may write to the directory
 		{run: (*launching).archiveOutput},
 		{run: (*launching).renewLease},
@@ -394,6 +396,14 @@ func (l *launching) extractProject(ctx context.Context) error {
 
 func (l *launching) assignToUser(context.Context) error {
 	return l.launcher.Assign(l.request, l.user, &l.start)
+}
+
+// recordInputs lets the worker tell later which files the process has left.
+func (l *launching) recordInputs(ctx context.Context) error {
+	if l.request.Spec.Kind == model.KindTasks { // such an executor removes the files of its tasks
+		return nil
+	}
+	return leftfiles.RecordInputs(ctx, l.dir, l.ref)
 }
 
 // renewLease sends the supervisor the current lease if the process is a singleton. The supervisor starts a singleton

@@ -34,6 +34,7 @@ import (
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/host"
 	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/leftfiles"
 	"github.com/hearthd/hearth/workerd/proclog"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
@@ -542,7 +543,7 @@ func (w *Worker) createServers(p *parts) {
 	p.server = rpc.NewServer(rpc.ServerConfig{
 		Listener: p.grpcL, TLS: w.deps.ServerTLS, Logger: w.log.Named("rpc"), Observe: p.agent.metrics.rpc.Observe,
 		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil }, Limited: p.onRefusal,
-	}, rpc.Services{Worker: &service{agent: p.agent, logs: logs}})
+	}, rpc.Services{Worker: &service{agent: p.agent, logs: logs, files: leftfiles.NewReader(p.dir, p.onRefusal)}})
 
 	p.controlServer = admin.NewControlServer(w.log.Named("control"), p.control, p.agent, w.deps.CheckSuccessor)
 

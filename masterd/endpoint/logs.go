@@ -20,10 +20,16 @@ type sendFunc = func(api.LogChunk) error
 // ReadLog streams an executor's output; see fetchLog. With Follow, it waits for the executor to
 // launch. The caller needs read access, which is checked again before each chunk.
 func (s *ClusterService) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
+	if req.Stream.IsFiles() {
+		return s.readFiles(ctx, readerOf(ctx), req, send)
+	}
 	return s.readLogAs(ctx, readerOf(ctx), req, send)
 }
 
 func (s *ClusterService) readLogAs(ctx context.Context, who api.Reader, req api.LogRequest, send sendFunc) error {
+	if req.Stream.IsFiles() { // they have a stricter rule
+		return fmt.Errorf("%w: stream %q is not a log", model.ErrInvalid, req.Stream)
+	}
 	if req.Stream != api.LogStdout && req.Stream != api.LogStderr && req.Stream != api.LogProgress {
 		who.Groups = nil // Spark's event log contains the environment
 	}
@@ -264,7 +270,7 @@ func (s *ClusterService) readWorkerLog(ctx context.Context, w *model.Worker, req
 	if err != nil {
 		return fmt.Errorf("from worker %s: %w", explain.WorkerName(s.View(), w.ID), err)
 	}
-	if !mayHaveLostOutput(s.View(), w, req.Ref) {
+	if !req.Stream.Stored() || !mayHaveLostOutput(s.View(), w, req.Ref) {
 		return nil
 	}
 	return s.readLostEnd(ctx, w.ID, rest, send)

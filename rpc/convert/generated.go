@@ -1460,6 +1460,8 @@ func LogRequestFromProto(source *v1.LogRequest) api.LogRequest {
 		apiLogRequest.Stream = api.LogStream((*source).Stream)
 		apiLogRequest.Offset = (*source).Offset
 		apiLogRequest.Follow = (*source).Follow
+		apiLogRequest.Path = decodeBytes((*source).Path)
+		apiLogRequest.Version = (*source).Version
 	}
 	return apiLogRequest
 }
@@ -1470,6 +1472,8 @@ func LogRequestToProto(source api.LogRequest) *v1.LogRequest {
 	clusterv1LogRequest.Stream = string(source.Stream)
 	clusterv1LogRequest.Offset = source.Offset
 	clusterv1LogRequest.Follow = source.Follow
+	clusterv1LogRequest.Path = encodeBytes(source.Path)
+	clusterv1LogRequest.Version = source.Version
 	return &clusterv1LogRequest
 }
 

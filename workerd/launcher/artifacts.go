@@ -11,10 +11,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/leftfiles"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
@@ -39,6 +41,8 @@ func NewStager(dir *workdir.Dir) *Stager {
 type artifactsRecord struct {
 	Dir   string   `json:"dir"`
 	Names []string `json:"names"`
+	// StagedAt is the mtime of the files that the process has not changed.
+	StagedAt time.Time `json:"staged_at"`
 }
 
 // stagedCopy returns the path and mode of lr's copy of x. A job with a single process has nothing
@@ -96,7 +100,7 @@ func (s *Stager) PlaceArtifacts(lr *wire.LaunchRequest) error {
 	if err != nil || len(lr.Spec.Artifacts) == 0 {
 		return err
 	}
-	root, record := s.dir.Root(), artifactsRecord{Dir: dir}
+	root, record := s.dir.Root(), artifactsRecord{Dir: dir, StagedAt: s.stagedAt}
 	for _, x := range lr.Spec.Artifacts {
 		if x.Name == "stdout" || x.Name == "stderr" || !filepath.IsLocal(x.Name) {
 			return fmt.Errorf("place artifact %s: %w: name is taken by the output or outside the process's directory",
@@ -127,8 +131,8 @@ func (s *Stager) PlaceArtifacts(lr *wire.LaunchRequest) error {
 	return nil
 }
 
-// RemoveArtifacts undoes PlaceArtifacts. A file stays until the directory is pruned if the process has moved or
-// protected it, or if the record is corrupt.
+// RemoveArtifacts undoes PlaceArtifacts. A file stays until the directory is pruned if the process has changed,
+// moved or protected it, or if the record is corrupt.
 func RemoveArtifacts(w *workdir.Dir, id workdir.LaunchID) error {
 	path := id.ArtifactsRecord()
 	data, err := w.Root().ReadFile(path)
@@ -139,7 +143,13 @@ func RemoveArtifacts(w *workdir.Dir, id workdir.LaunchID) error {
 	}
 	if record := new(artifactsRecord); statefile.Unmarshal(data, record) == nil {
 		for _, name := range record.Names {
-			_ = w.Root().Unlink(filepath.Join(record.Dir, name))
+			if name == projectzip.Name {
+				leftfiles.RemoveInputs(w, record.Dir)
+			}
+			file := filepath.Join(record.Dir, name)
+			if info, err := w.Root().Lstat(file); err == nil && info.ModTime().Equal(record.StagedAt) {
+				_ = w.Root().Unlink(file)
+			}
 		}
 	}
 	return w.Root().RemoveAll(path)

@@ -26,6 +26,7 @@ var jsonOutputs = []struct {
 }{
 	{"job show, rerun, schedule run, spark submit, submit, wait", api.JobView{}},
 	{"job show --submission, schedule show --submission", api.SubmissionView{}},
+	{"job download", job.DownloadView{}},
 	{"job show --url", job.JobURLView{}},
 	{"spark connect start, spark connect restart", job.ConnectStartedView{}},
 	{"cluster current", operator.CurrentClusterView{}},

@@ -1679,11 +1679,15 @@ func (x *Artifact) GetExecutable() bool {
 }
 
 type LogRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ref           *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
-	Stream        string                 `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
-	Offset        int64                  `protobuf:"zigzag64,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	Follow        bool                   `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Ref    *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Stream string                 `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
+	Offset int64                  `protobuf:"zigzag64,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Follow bool                   `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"`
+	// For the streams "file-list" and "file": a path relative to the process's directory, of at most 4096 bytes.
+	Path []byte `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`
+	// For the stream "file": the version in the file list.
+	Version       int64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1744,6 +1748,20 @@ func (x *LogRequest) GetFollow() bool {
 		return x.Follow
 	}
 	return false
+}
+
+func (x *LogRequest) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *LogRequest) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 type LogChunk struct {
@@ -2116,13 +2134,15 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\fR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\x86\x01\n" +
+	"executable\"\xb4\x01\n" +
 	"\n" +
 	"LogRequest\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x12R\x06offset\x12\x16\n" +
-	"\x06follow\x18\x04 \x01(\bR\x06follow\"t\n" +
+	"\x06follow\x18\x04 \x01(\bR\x06follow\x12\x12\n" +
+	"\x04path\x18\x05 \x01(\fR\x04path\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\x03R\aversion\"t\n" +
 	"\bLogChunk\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1c\n" +

@@ -25,7 +25,7 @@ const historyLimit = 100
 func NewJob(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "job",
-		Short: "List running, waiting and past jobs, or show one",
+		Short: "List jobs, show one, or download its files",
 		Long: `A job is anything that you submit. A cluster-mode driver and its Spark
 applications are one job, which has the driver's ID.
 
@@ -34,7 +34,7 @@ To act on a job, use "hearth logs", "hearth why", "hearth wait", "hearth kill" o
 		Example: "  hearth job list\n  hearth job list --state failed --since 1d\n  hearth job show etl.py",
 		Args:    cobra.NoArgs,
 	}
-	cmd.AddCommand(newJobList(s), newJobShow(s))
+	cmd.AddCommand(newJobList(s), newJobShow(s), newJobDownload(s))
 	return cmd
 }
 

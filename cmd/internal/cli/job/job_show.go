@@ -53,7 +53,14 @@ Values that look like passwords are masked.
 
 func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
 	job, err := c.Job(ctx, api.JobRequest{ID: text})
-	return job, func(w io.Writer) error { return printJob(w, job, sparkProgress(ctx, c, progressOf(job))) }, err
+	return job, func(w io.Writer) error {
+		err := printJob(w, job, sparkProgress(ctx, c, progressOf(job)))
+		lines, _ := leftFiles(ctx, c, job, quickLeftFilesTimeout)
+		for _, line := range lines {
+			field(w, "files", line)
+		}
+		return err
+	}, err
 }
 
 // JobURLView is the JSON output of `hearth job show --url`.

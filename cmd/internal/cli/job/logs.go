@@ -117,7 +117,18 @@ func (f *logFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string) error
 		defer stop()
 	}
 	if pattern == nil {
-		return printLogs(ctx, c, s, options, target)
+		err := printLogs(ctx, c, s, options, target)
+		if err == nil && options.stream == "" && !target.chosen.only {
+			if options.follow {
+				target.job = wholeJob(ctx, c, target.job)
+			}
+			lines, _ := leftFiles(ctx, c, target.job, quickLeftFilesTimeout)
+			for _, line := range lines {
+				screen.endLine()
+				_, _ = fmt.Fprintln(s.Err, "hearth:", line)
+			}
+		}
+		return err
 	}
 	search := &logSearch{c: c, s: s, pattern: pattern, options: options, timeouts: map[model.WorkerID]int{}}
 	return search.run(ctx, target)

@@ -59,6 +59,7 @@ Meanwhile, stderr shows the job's progress, or why it is waiting.
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
 		warnOfStrandedOutput(ctx, c, s.Err, progressOf(job))
+		printLeftFiles(ctx, c, s.Err, job)
 		if out.Format == cmdutil.FormatJSON {
 			if err := cmdutil.PrintJSON(s.Out, job); err != nil {
 				return err

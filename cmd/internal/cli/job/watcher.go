@@ -167,6 +167,9 @@ func attend(
 	}
 	p := progressOf(v)
 	warnOfStrandedOutput(ctx, c, s.Err, p)
+	if wait {
+		printLeftFiles(ctx, c, s.Err, wholeJob(ctx, c, v))
+	}
 	if f.out.Format == cmdutil.FormatJSON {
 		if err := cmdutil.PrintJSON(s.Out, wholeJob(ctx, c, v)); err != nil {
 			return err

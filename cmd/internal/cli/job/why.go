@@ -34,6 +34,9 @@ docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
 	}
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		v, err := explain(ctx, c, args[0])
+		if err == nil && v.ID != "" {
+			v.Reasons = append(v.Reasons, explainLeftFiles(ctx, c, v)...)
+		}
 		return v, func(w io.Writer) error { return printWhy(w, v) }, err
 	}
 	return cmdutil.ShowCommand(s, cmd, call)
@@ -60,6 +63,19 @@ func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, err
 		v.Reasons = append(v.Reasons, schedule.Reasons...)
 	}
 	return v, err
+}
+
+// explainLeftFiles names the files that a terminated job has left. The masters do not know them.
+func explainLeftFiles(ctx context.Context, c *cmdutil.Session, v api.Why) (reasons []api.WhyReason) {
+	if !model.JobState(v.State).Terminal() {
+		return nil
+	}
+	job, _ := c.Job(ctx, api.JobRequest{ID: v.ID}) // the other reasons are useful without it
+	lines, _ := leftFiles(ctx, c, job, quickLeftFilesTimeout)
+	for _, line := range lines {
+		reasons = append(reasons, api.WhyReason{Code: whyFilesLeft, Text: line})
+	}
+	return reasons
 }
 
 // printWhy states the job's state, and then each reason and the remedy in a paragraph of its own.

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// These streams carry the files that a process has created or changed in its directory. Only the job's owner may read
+// them. They cannot be followed, and are not archived.
+const (
+	// LogFileSummary is one chunk of text for people, such as "3 files: model.pkl, out/ (2 files)". The chunk is empty
+	// if there is nothing to download, and missing if the worker did not respond.
+	LogFileSummary LogStream = "file-summary"
+	// LogFileList lists the files at or below LogRequest.Path; see ParseFileList. Each read starts at offset 0.
+	// The last chunk is Truncated if the list is incomplete.
+	LogFileList LogStream = "file-list"
+	// LogFile is the content of LogRequest.Path. The read fails unless the file has LogRequest.Version throughout.
+	LogFile LogStream = "file"
+)
+
+// IsFiles reports whether s is one of the streams that carry a process's files.
+func (s LogStream) IsFiles() bool { return s == LogFileSummary || s == LogFileList || s == LogFile }
+
+// Limits of the streams that carry files, in bytes.
+const (
+	MaxFilePath = 4096
+	MaxFileList = 8 << 20
+)
+
+// JobFile is a regular file that a process has created or changed in its directory.
+type JobFile struct {
+	Path    string // relative to the directory; the job chooses it, so it may hold any byte but NUL
+	Size    int64
+	Version int64 // changes whenever the file does
+}
+
+// ExecutorProjectDir is the directory with a Spark executor's copy of the project, into which a UDF's relative
+// paths lead.
+const ExecutorProjectDir = ".hearth-project"
+
+// Name returns the path by which the job's code knew the file.
+func (f JobFile) Name() string {
+	if _, name, ok := strings.Cut("/"+f.Path, "/"+ExecutorProjectDir+"/"); ok {
+		return name
+	}
+	return f.Path
+}
+
+// AppendTo appends f to a LogFileList.
+func (f JobFile) AppendTo(list []byte) []byte {
+	return fmt.Appendf(list, "%d %d %s\x00", f.Size, f.Version, f.Path)
+}
+
+// ParseFileList decodes a LogFileList. All paths in the result pass CheckFilePath.
+func ParseFileList(list []byte) (files []JobFile, err error) {
+	for record := range strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == 0 }) {
+		sizeText, rest, _ := strings.Cut(record, " ")
+		versionText, path, _ := strings.Cut(rest, " ")
+		size, sizeErr := strconv.ParseInt(sizeText, 10, 64)
+		version, versionErr := strconv.ParseInt(versionText, 10, 64)
+		if sizeErr != nil || versionErr != nil || size < 0 || CheckFilePath(path) != nil {
+			return nil, fmt.Errorf("the worker's list of files has the invalid entry %.100q", record)
+		}
+		files = append(files, JobFile{Path: path, Size: size, Version: version})
+	}
+	return files, nil
+}
+
+// CheckFilePath returns an error that wraps model.ErrInvalid unless path is a clean path below a directory.
+func CheckFilePath(path string) error {
+	for name := range strings.SplitSeq(path, "/") {
+		if name == "" || name == "." || name == ".." || len(path) > MaxFilePath {
+			return fmt.Errorf("%w: path %.100q: must be relative to the job's directory, and stay within it",
+				model.ErrInvalid, path)
+		}
+	}
+	return nil
+}

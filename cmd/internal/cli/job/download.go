@@ -1,0 +1,224 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/download"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+// DownloadView is the JSON output of `hearth job download`.
+type DownloadView struct {
+	Version int      `json:"version"`
+	Dir     string   `json:"dir"`
+	Files   []string `json:"files"` // relative to Dir
+}
+
+type downloadFlags struct {
+	cluster       cmdutil.ClusterFlags
+	output        cmdutil.Output
+	dir, maxSize  string
+	force, dryRun bool
+}
+
+func newJobDownload(s cmdutil.Streams) *cobra.Command {
+	var f downloadFlags
+	cmd := &cobra.Command{
+		Use:   "download JOB[/N] [PATH...]",
+		Short: "Fetch the files that a job has written to relative paths",
+		Long: `Copy the files that a job has created or changed in its directories on the workers,
+or only those at each PATH. The job may still be running. Only its owner may do this.
+Workers remove the files after seven days, or sooner if they need the room.
+
+It fetches the files of the latest attempt, from the driver and the executors.
+JOB/N selects one attempt or executor. Links are never fetched, and hidden entries
+such as .env only if a PATH names them.
+
+` + jobArgumentHelp,
+		Example: "  hearth job download train.py\n  hearth job download --out . train.py data/models",
+		Args:    cobra.MinimumNArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args[0], args[1:]) },
+	}
+	fs := cmd.Flags()
+	fs.StringVar(&f.dir, "out", "", "`directory` to copy into (default: one named after the job's ID)")
+	fs.BoolVar(&f.force, "force", false, "replace local files that differ")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "only list the files")
+	fs.StringVar(&f.maxSize, "max-size", "10g", "refuse to fetch more than this `size` in all")
+	f.cluster.Bind(cmd)
+	fs.Lookup("timeout").DefValue = "no limit"
+	f.output.Bind(cmd)
+	return cmd
+}
+
+func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, paths []string) error {
+	maxMiB, err := model.ParseMemory(f.maxSize)
+	if err != nil {
+		return cmdutil.Usagef("--max-size: %w", err)
+	}
+	for i := range paths {
+		paths[i] = path.Clean(paths[i])
+		if err := api.CheckFilePath(paths[i]); err != nil {
+			return cmdutil.Usagef("%w; --out sets the local directory", err)
+		}
+	}
+	arg, err := parseLogArgument(text)
+	if err != nil {
+		return err
+	}
+	c, err := f.cluster.Connect(cmd, s)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	ctx, cancel := f.cluster.WaitContext(cmd)
+	defer cancel()
+	target, err := arg.resolve(ctx, c, f.cluster.Timeout)
+	if err != nil {
+		return markUnreachable(err)
+	}
+	noteChosenJob(s.Err, target.text, target.job)
+	if target.job.Kind == model.KindTasks {
+		return errors.New("the tasks of `hearth run` keep no files on workers; copy them back with its --return")
+	}
+	processes, defaultDir := downloadSources(target)
+	files, listErr := listFiles(ctx, c, s.Err, target.job, processes, paths)
+	if listErr != nil && len(files) == 0 {
+		return listErr
+	}
+	files, err = selectFiles(s.Err, files, paths)
+	if err != nil {
+		return errors.Join(listErr, err)
+	}
+	v := DownloadView{Version: api.ViewVersion, Dir: cmp.Or(f.dir, defaultDir), Files: []string{}}
+	var mib float64 // forged sizes would overflow an integer
+	for _, file := range files {
+		mib += float64(file.Size) / (1 << 20)
+		v.Files = append(v.Files, file.Name())
+	}
+	switch {
+	case len(files) == 0:
+		_, _ = fmt.Fprintf(s.Err, "hearth: %s has no new or changed files to download\n", target.job.ID)
+	case f.dryRun:
+	case mib > float64(maxMiB):
+		return fmt.Errorf("the files have %s, which exceeds --max-size %s; raise it, or name the paths that you need",
+			cmdutil.Size(int64(mib)+1), f.maxSize)
+	default:
+		v.Files, err = download.Save(ctx, c, files, v.Dir, f.force)
+		_, _ = fmt.Fprintf(s.Err, "hearth: saved %s in %s\n", model.Plural(len(v.Files), "file"), v.Dir)
+	}
+	if err := errors.Join(listErr, err); err != nil {
+		return err
+	}
+	return f.output.Print(s.Out, v, func(w io.Writer) error {
+		for _, name := range v.Files {
+			_, _ = fmt.Fprintln(w, safetext.Line(name))
+		}
+		return nil
+	})
+}
+
+// downloadSources returns the processes whose files the user has asked for, and the default of --out.
+func downloadSources(target logTarget) (processes []model.ExecutorRef, dir string) {
+	job, asName := target.job, strings.NewReplacer("/", "-", ".", "-")
+	if target.chosen.only {
+		ref := model.ExecutorRef{Job: model.JobID(target.named.id), Executor: target.chosen.first}
+		return []model.ExecutorRef{ref}, asName.Replace(ref.String())
+	}
+	processes = resultProcesses(job)
+	if job.Driver == nil && job.Kind == model.KindBatch {
+		// The masters keep only some of an array's executors, but IDs are assigned in order.
+		count, recorded := max(len(job.Executors)+evicted(job), job.Completed), map[model.ExecutorID]bool{}
+		for _, e := range job.Executors {
+			count, recorded[e.ID] = max(count, int(e.ID)+1), true
+		}
+		for id := model.ExecutorID(count) - 1; id >= 0; id-- {
+			if !recorded[id] {
+				processes = append(processes, model.ExecutorRef{Job: job.ID, Executor: id})
+			}
+		}
+	}
+	return processes, asName.Replace(string(job.ID))
+}
+
+// maxListFailures is the number of processes that may fail to list their files before a download gives up.
+const maxListFailures = 10
+
+// listFiles returns the files of the processes that could list them, and the errors of the others. The executors of
+// a driver rarely have files and are often gone, so their errors are only a warning.
+func listFiles(
+	ctx context.Context, c logReader, notices io.Writer, job api.JobView, processes []model.ExecutorRef, paths []string,
+) (files []download.File, err error) {
+	var errs, warnings []error
+	for i, ref := range processes {
+		below := paths
+		// A Spark executor keeps some files under other paths than the job's: see api.JobFile.Name.
+		isSparkExecutor := job.Kind == model.KindSpark && !model.IsDriver(ref.Job)
+		if len(paths) == 0 || isSparkExecutor {
+			below = []string{""}
+		}
+		for _, name := range below {
+			listed, err := download.List(ctx, c, ref, name)
+			if err == nil {
+				files = append(files, listed...)
+				continue
+			}
+			if errors.Is(err, model.ErrRejected) || ctx.Err() != nil {
+				return nil, err
+			}
+			if job.Driver != nil && i > 0 {
+				warnings = append(warnings, err)
+			} else {
+				errs = append(errs, err)
+			}
+			break
+		}
+		if len(errs) == maxListFailures {
+			return files, errors.Join(append(errs, errors.New("no more executors were asked; select one with JOB/N"))...)
+		}
+	}
+	if len(warnings) > 0 && len(errs) == 0 {
+		_, _ = fmt.Fprintf(notices, "hearth: warning: any files of %s are missing: %s\n",
+			model.Plural(len(warnings), "executor"), safetext.Line(warnings[0].Error()))
+	}
+	return files, errors.Join(errs...)
+}
+
+// selectFiles applies the user's paths, because a worker may ignore them. It names the hidden files that it omits.
+func selectFiles(notices io.Writer, files []download.File, paths []string) (selected []download.File, err error) {
+	for _, name := range paths {
+		if !slices.ContainsFunc(files, func(f download.File) bool { return f.Within(name) }) {
+			return nil, fmt.Errorf("the job has no new or changed file at %q; --dry-run without a path lists all", name)
+		}
+	}
+	hidden := map[string]bool{}
+	for _, f := range files {
+		if len(paths) > 0 && !slices.ContainsFunc(paths, f.Within) {
+			continue
+		}
+		entry := f.HiddenEntry()
+		namesEntry := func(name string) bool { return f.Within(name) && len(name) >= len(entry) }
+		if entry == "" || slices.ContainsFunc(paths, namesEntry) {
+			selected = append(selected, f)
+		} else {
+			hidden[entry] = true
+		}
+	}
+	if len(hidden) > 0 {
+		_, _ = fmt.Fprintf(notices, "hearth: hidden entries are fetched only if you name them: %.500s\n",
+			safetext.Line(strings.Join(slices.Sorted(maps.Keys(hidden)), ", ")))
+	}
+	return selected, nil
+}

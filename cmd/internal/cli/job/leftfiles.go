@@ -1,0 +1,128 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+)
+
+// whyFilesLeft is the code of the reasons that `hearth why` takes from leftFiles.
+const whyFilesLeft api.WhyCode = "FILES_LEFT"
+
+const (
+	leftFilesTimeout = 5 * time.Second
+	// quickLeftFilesTimeout is for the commands with which a user inspects a job, whose worker may be hanging.
+	quickLeftFilesTimeout = time.Second
+	leftFilesRequests     = 4 // in flight
+	maxLeftFilesLines     = 3
+)
+
+// startedProcesses returns the attempts and then the executors of a job that can have left files, each newest first.
+func startedProcesses(job api.JobView) []api.ExecutorView {
+	all := slices.Concat(job.Executors, job.Attempts)
+	slices.Reverse(all)
+	return slices.DeleteFunc(all, func(e api.ExecutorView) bool { return e.PID == 0 })
+}
+
+// resultProcesses returns the startedProcesses that no retry has superseded.
+func resultProcesses(job api.JobView) (refs []model.ExecutorRef) {
+	var lastAttempt api.ExecutorView
+	indexes := map[int]bool{}
+	for _, e := range startedProcesses(job) {
+		superseded := false
+		switch {
+		case model.IsDriver(e.Job) && lastAttempt.Job == "":
+			lastAttempt = e
+		case model.IsDriver(e.Job):
+			superseded = true
+		case job.Driver != nil:
+			superseded = placedAt(e).Before(placedAt(lastAttempt))
+		case job.Batch != nil:
+			superseded, indexes[e.JobIndex] = indexes[e.JobIndex], true
+		}
+		if !superseded {
+			refs = append(refs, refOf(e))
+		}
+	}
+	return refs
+}
+
+func placedAt(e api.ExecutorView) time.Time {
+	at, _ := time.Parse(time.RFC3339, e.PlacedAt) // the zero time is earlier than all others
+	return at
+}
+
+// leftFiles asks the workers which files a job's processes have left in their directories. It returns a few sentences
+// for the job's owner, and none for others. complete is false if a worker that is not known to be lost did not respond.
+func leftFiles(
+	ctx context.Context, c logReader, job api.JobView, timeout time.Duration,
+) (lines []string, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	processes := startedProcesses(job)
+	summaries, checked := make([]string, len(processes)), make([]bool, len(processes))
+	var requests errgroup.Group
+	requests.SetLimit(leftFilesRequests)
+	for i, e := range processes {
+		checked[i] = e.State == model.ExecutorLost
+		requests.Go(func() error {
+			req := api.LogRequest{Ref: refOf(e), Stream: api.LogFileSummary}
+			return c.ReadLog(ctx, req, func(chunk api.LogChunk) error {
+				summaries[i], checked[i] = string(chunk.Data), true
+				return nil
+			})
+		})
+	}
+	_ = requests.Wait() // checked has the failures
+	results := resultProcesses(job)
+	for i, e := range processes {
+		if summaries[i] != "" {
+			lines = append(lines, leftFilesLine(job, e, summaries[i], slices.Contains(results, refOf(e))))
+		}
+	}
+	if len(lines) > maxLeftFilesLines {
+		lines = append(lines[:maxLeftFilesLines], "more of the job's processes have files too")
+	}
+	return lines, !slices.Contains(checked, false)
+}
+
+func leftFilesLine(job api.JobView, e api.ExecutorView, summary string, isResult bool) string {
+	who, verb, target := fmt.Sprint("executor ", e.ID), "left", refOf(e).String()
+	switch {
+	case model.IsDriver(e.Job) && isResult:
+		who = "the driver"
+	case model.IsDriver(e.Job):
+		who = fmt.Sprint("attempt ", e.ID)
+	}
+	if !e.Terminal && !job.Terminal {
+		verb = "has written"
+	}
+	if isResult {
+		target = string(job.ID)
+	}
+	return safetext.Line(fmt.Sprintf("%s on %s %s %s; to get a copy, run `hearth job download %s`",
+		who, workerCell(io.Discard, e), verb, summary, target))
+}
+
+// printLeftFiles names the files of a terminated job among its last lines. job must include its applications.
+func printLeftFiles(ctx context.Context, c logReader, w io.Writer, job api.JobView) {
+	if !job.Terminal {
+		return
+	}
+	lines, complete := leftFiles(ctx, c, job, leftFilesTimeout)
+	for _, line := range lines {
+		_, _ = fmt.Fprintln(w, "hearth:", line)
+	}
+	if !complete {
+		_, _ = fmt.Fprintf(w, "hearth: a worker did not say whether the job has left files; "+
+			"see `hearth job download --dry-run %s`\n", job.ID)
+	}
+}

@@ -1,0 +1,87 @@
+//go:build e2e
+
+package security
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/support/testtier"
+)
+
+func TestDownload_OnlyTheOwnerGetsWhatAJobLeft(t *testing.T) {
+	t.Setenv(e2e.SecureVariable, "1")
+	c := e2e.NewCluster(t, e2e.Size{Workers: 1})
+	ann, local := c.CreateToken(t, model.RoleSubmitter, "ann"), t.TempDir()
+	for _, name := range []string{"same", "changed"} {
+		os.WriteFile(filepath.Join(local, name), []byte("in\n"), 0o600)
+	}
+	const summary = "left 4 files: .envrc, changed, out/ (2 files)"
+	run := c.As(t, ann, "submit", "--wait", "--deploy-mode", "cluster", "--file", local+"/same", "--file", local+"/changed", "--", "sh", "-c",
+		"mkdir out; seq 200000 >out/large; touch out/empty .envrc; echo out >>changed; ln -s /etc/passwd link; exit 3")
+	id := strings.TrimSpace(run.WantCode(t, 3).WantStderr(t, summary).Stdout)
+	for _, command := range []string{"why", "job show", "logs", "wait"} {
+		r := c.As(t, ann, append(strings.Fields(command), id)...)
+		if got := strings.Join(strings.Fields(r.Stdout+r.Stderr), " "); !strings.Contains(got, summary) {
+			t.Errorf("hearth %s: got %s, want %q", command, got, summary)
+		}
+	}
+	for _, m := range c.Masters {
+		out := t.TempDir()
+		r := c.As(t, ann, "job", "download", "--masters", m.GRPC, "--out", out, id).WantCode(t, 0).WantStderr(t, "name them: .envrc")
+		if r.Stdout != "changed\nout/empty\nout/large\n" || strings.Count(e2e.ReadText(t, out+"/out/large"), "\n") != 200000 {
+			t.Errorf("through %s: got %q, or a part of out/large", m.Name, r.Stdout)
+		}
+	}
+	download := func(args ...string) e2e.Result {
+		return c.As(t, ann, append([]string{"job", "download", "--out", local, id}, args...)...)
+	}
+	download("changed").WantCode(t, 1).WantStderr(t, "--force")
+	download("changed", ".envrc", "--force").WantCode(t, 0).WantStderr(t, "saved 2 files")
+	download("--max-size", "1m").WantCode(t, 1).WantStderr(t, "exceeds --max-size")
+	download(".hearth-secret").WantCode(t, 1).WantStderr(t, "no new or changed file")
+	download("../x").WantCode(t, 2)
+
+	c.Run(t, "job", "download", "--out", local, id).WantCode(t, e2e.RefusedCode).WantStderr(t, "only the owner")
+	if got := c.Run(t, "why", id).Stdout; strings.Contains(got, ".envrc") {
+		t.Errorf("an operator sees the names: %s", got)
+	}
+	for addr, prefix := range map[string]string{c.Masters[0].HTTP: "/v1/logs/", c.Workers[0].HTTP: "/logs/"} {
+		resp, err := c.Access.Get(t.Context(), addr, prefix+id+"/1/file-list")
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode < 400 {
+			t.Errorf("%s: got %s for the list of files", prefix, resp.Status)
+		}
+	}
+	os.RemoveAll(e2e.Glob(t, c.DataDir(c.Workers[0]), "*/"+id+"/1")[0])
+	download().WantStderr(t, "no longer has the files")
+}
+
+func TestDownload_AttemptsArraysAndTasks(t *testing.T) {
+	testtier.Long(t)
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1})
+	list := func(target string) string {
+		return c.Run(t, "job", "download", "--out", t.TempDir(), target).WantCode(t, 0).Stdout
+	}
+	c.Run(t, "submit", "--wait", "--name", "retried", "--deploy-mode", "cluster", "--retries", "1", "--", "sh", "-c",
+		"touch try$HEARTH_DRIVER_ATTEMPT; test -e try2").WantCode(t, 0).WantStderr(t, "the driver on", "attempt 1 on", "/1`")
+	if got := list("retried") + list("retried/1"); got != "try2\ntry1\n" {
+		t.Errorf("got %q, want the latest attempt and then the first", got)
+	}
+
+	// The masters keep fewer executors than this.
+	c.Run(t, "submit", "--wait", "--name", "array", "--private-dir", "--completions", "210", "--", "sh", "-c",
+		"echo >$HEARTH_JOB_INDEX").WantCode(t, 0).WantStderr(t, "have files too")
+	if got := strings.Count(list("array"), "\n"); got != 210 {
+		t.Errorf("got %d files of the array, want 210", got)
+	}
+
+	c.Run(t, "run", "--private-dir", "touch {}", ":::", "lost").WantCode(t, 0).WantStderr(t, `"lost" are deleted`, "--return")
+}

@@ -1,0 +1,11 @@
+//go:build linux
+
+package leftfiles
+
+import (
+	"testing"
+
+	"github.com/hearthd/hearth/test/support/leaktest"
+)
+
+func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -1,0 +1,169 @@
+//go:build linux
+
+package leftfiles
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+const (
+	maxReaders = 32
+	maxFiles   = 100_000
+)
+
+var errGone = fmt.Errorf("%w: the worker no longer has the files of this process: it removes them when they are old "+
+	"or its disk is full; run the job again, and keep lasting results on shared storage", model.ErrNotFound)
+
+var errChanged = fmt.Errorf("%w: the file has changed during the download; try again when the job has written it",
+	model.ErrInvalid)
+
+// Reader serves the streams for which api.LogStream.IsFiles is true. It is safe for concurrent use.
+type Reader struct {
+	work  jobfile.Tree
+	slots *limit.Pool
+}
+
+// NewReader returns a Reader for the processes in a work directory.
+func NewReader(work jobfile.Tree, limited limit.Observer) *Reader {
+	return &Reader{work: work, slots: limit.NewPool("file downloads", maxReaders, limited)}
+}
+
+// Read sends one stream, which counts against the share of limit.UserFrom(ctx). It does not authorize.
+func (r *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
+	rel, err := workdir.RefPath(req.Ref)
+	if err != nil {
+		return err
+	}
+	release, err := r.slots.Take(limit.UserFrom(ctx), 1)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if req.Stream == api.LogFile {
+		return r.sendFile(rel, req, send)
+	}
+	files, complete, err := r.list(ctx, rel, req.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errGone
+	} else if err != nil {
+		return err
+	}
+	if req.Stream == api.LogFileSummary {
+		return send(api.LogChunk{Data: []byte(summarize(files, complete))})
+	}
+	var list []byte
+	for _, f := range files {
+		list = f.AppendTo(list)
+	}
+	return send(api.LogChunk{Data: list, Truncated: !complete})
+}
+
+func (r *Reader) list(ctx context.Context, rel, only string) (files []api.JobFile, complete bool, err error) {
+	dir, err := r.work.Root().OpenDir(rel)
+	if err != nil {
+		return nil, false, err
+	}
+	defer dir.Close()
+	in, err := readInputs(dir)
+	if err != nil {
+		return nil, false, err
+	}
+	listBytes := 0
+	w := walker{only: only, visit: func(name string, st *unix.Stat_t) bool {
+		if in.has(name, st) {
+			return true
+		}
+		f := api.JobFile{Path: name, Size: st.Size, Version: versionOf(st)}
+		listBytes += len(f.AppendTo(nil))
+		if listBytes > api.MaxFileList || len(files) == maxFiles {
+			return false
+		}
+		files = append(files, f)
+		return true
+	}}
+	complete = w.walk(ctx, dir)
+	return files, complete, nil
+}
+
+// versionOf includes the size, because the ctime comes from a coarse clock.
+func versionOf(st *unix.Stat_t) int64 { return st.Ctim.Nano() ^ st.Size }
+
+func (r *Reader) sendFile(rel string, req api.LogRequest, send func(api.LogChunk) error) error {
+	if err := api.CheckFilePath(req.Path); err != nil {
+		return err
+	}
+	if isPrivate(req.Path) {
+		return fmt.Errorf("%w: Hearth's own files cannot be downloaded", model.ErrRejected)
+	}
+	dir, err := r.work.Root().OpenDir(path.Join(rel, path.Dir(req.Path)))
+	if err != nil {
+		return openError(err)
+	}
+	defer dir.Close()
+	f, err := openOwn(dir, path.Base(req.Path))
+	if err != nil {
+		return openError(err)
+	}
+	defer f.Close()
+	offset := max(0, req.Offset)
+	for {
+		var st unix.Stat_t
+		if unix.Fstat(int(f.Fd()), &st) != nil || versionOf(&st) != req.Version {
+			return errChanged
+		}
+		if offset >= st.Size {
+			return nil
+		}
+		data := make([]byte, min(st.Size-offset, api.MaxLogChunk))
+		if _, err := f.ReadAt(data, offset); err != nil {
+			return err
+		}
+		if err := send(api.LogChunk{Offset: offset, Data: data}); err != nil {
+			return err
+		}
+		offset += int64(len(data))
+	}
+}
+
+func openError(err error) error {
+	if cause, ok := errors.AsType[*fs.PathError](err); ok {
+		return fmt.Errorf("%w: the worker cannot open the file: %w", model.ErrNotFound, cause.Err)
+	}
+	return err
+}
+
+// openOwn opens a regular file that has the owner of dir and no other name. It checks a descriptor that cannot read
+// and then reopens that, so it never opens a FIFO or a device, whatever the job swaps in.
+func openOwn(dir *os.File, base string) (*os.File, error) {
+	handle, err := jobfile.OpenNoFollow(dir, base, unix.O_PATH)
+	if err != nil {
+		return nil, err
+	}
+	defer handle.Close()
+	var parent, st, named unix.Stat_t
+	err = errors.Join(unix.Fstat(int(dir.Fd()), &parent), unix.Fstat(int(handle.Fd()), &st),
+		unix.Fstatat(int(dir.Fd()), base, &named, unix.AT_SYMLINK_NOFOLLOW))
+	switch {
+	case err != nil || named.Ino != st.Ino: // otherwise the job could hide a hard link by removing it now
+		return nil, errChanged
+	case st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink != 1 || named.Nlink != 1:
+		return nil, fmt.Errorf("%w: links and special files cannot be downloaded; have the job copy the file",
+			model.ErrRejected)
+	case st.Uid != parent.Uid:
+		return nil, fmt.Errorf("%w: the file belongs to another user; have the job copy it", model.ErrRejected)
+	}
+	return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", handle.Fd()), jobfile.ReadFlags, 0)
+}

@@ -1,0 +1,151 @@
+//go:build linux
+
+package leftfiles_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/support/testhost"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/leftfiles"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+type process struct {
+	*testing.T
+	work *workdir.Dir
+	dir  string
+}
+
+// launch returns a process whose inputs a script has created.
+func launch(t *testing.T, inputs string) process {
+	work := testhost.WorkDir(t)
+	dir, err := work.Create(testhost.Ref(0), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := process{t, work, dir}
+	p.shell(inputs)
+	if err := leftfiles.RecordInputs(t.Context(), work, testhost.Ref(0)); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (p process) shell(script string) {
+	p.Helper()
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir = p.dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		p.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+// read knows the right version of any file, as a job does. It runs a script after each chunk.
+func (p process) read(stream api.LogStream, name, script string) (got string, err error) {
+	var st unix.Stat_t
+	_ = unix.Stat(filepath.Join(p.dir, name), &st)
+	req := api.LogRequest{Ref: testhost.Ref(0), Stream: stream, Path: name, Version: st.Ctim.Nano() ^ st.Size}
+	err = leftfiles.NewReader(p.work, nil).Read(p.Context(), req, func(c api.LogChunk) error {
+		got += string(c.Data)
+		p.shell(script)
+		return nil
+	})
+	return got, err
+}
+
+func (p process) wantSummary(want string) {
+	p.Helper()
+	if got, err := p.read(api.LogFileSummary, "", ""); got != want || err != nil {
+		p.Errorf("got the summary %q and the error %v, want %q", got, err, want)
+	}
+}
+
+func TestSummary_NamesOnlyOutput(t *testing.T) {
+	for script, want := range map[string]string{
+		"chmod +x in; mkdir spark-warehouse __pycache__; touch __pycache__/a .a.crc stdout stderr.1 .hearth-x": "",
+		"ln -s /etc etc; ln -s in link; mkfifo fifo":                                                           "",
+		"echo more >>in":                                "1 file: in",
+		"touch -d 2001-01-01 old":                       "1 file: old",
+		"mkdir -p a/b/c; touch a/b/1 a/b/c/2 z":         "3 files: a/b/ (2 files), z",
+		"touch 1 2 3 4 5 6 7":                           "7 files: 1, 2, 3, 4, 5, 6 and others",
+		"touch 'a\x1b[2J'":                              "1 file: a [2J",
+		"touch a; mkdir -p " + strings.Repeat("d/", 70): "at least 1 file: a",
+		"mkdir -p .hearth-project/.hearth; cd .hearth-project; touch .hearth/a b": "1 file: b",
+	} {
+		p := launch(t, "echo 1 >in")
+		p.shell(script)
+		p.wantSummary(want)
+	}
+}
+
+func TestSummary_OmitsWhatSparkHasFetched(t *testing.T) {
+	p := launch(t, "")
+	p.shell("touch f")
+	info, _ := os.Stat(filepath.Join(p.dir, "f"))
+	before, after := info.ModTime().UnixMilli()-1000, info.ModTime().UnixMilli()+1000
+	for record, want := range map[string]string{
+		"begin %[1]d\nend %[2]d":              "",
+		"begin %[1]d":                         "",
+		"begin %[1]d\nend %[1]d\nend %[2]d":   "",
+		"begin %[1]d\nend %[1]d\nbegin %[2]d": "1 file: f",
+		"begin %[1]d\nend %[1]d":              "1 file: f",
+	} {
+		p.shell("echo '" + fmt.Sprintf(record, before, after) + "' >.hearth-fetches")
+		p.wantSummary(want)
+	}
+}
+
+func TestRead_ServesOnlyTheJobsRegularFiles(t *testing.T) {
+	p := launch(t, "mkdir .hearth-tls; for f in ../outside ../linked .hearth-secret .hearth-tls/key stdout; do echo secret >$f; done")
+	p.shell("echo mine >own; ln -s ../outside soft; ln -s .hearth-tls dir; ln ../linked hard; mkfifo fifo")
+	refused := []string{"soft", "dir/key", "hard", "fifo", "../outside", "/etc/passwd", ".hearth-secret", "./stdout", "stdout", ".hearth-tls/key", ""}
+	if os.Geteuid() == 0 {
+		p.shell("echo secret >foreign; chown 12345 foreign")
+		refused = append(refused, "foreign")
+	}
+	for _, name := range refused {
+		if got, err := p.read(api.LogFile, name, ""); got != "" || err == nil {
+			t.Errorf("%q: got %q and the error %v, want only an error", name, got, err)
+		}
+	}
+	for _, name := range []string{"dir", ".hearth-tls", ".."} {
+		if got, _ := p.read(api.LogFileList, name, ""); got != "" {
+			t.Errorf("the list of %q: got %q, want nothing", name, got)
+		}
+	}
+	if got, err := p.read(api.LogFile, "own", ""); got != "mine\n" || err != nil {
+		t.Errorf("got %q and the error %v", got, err)
+	}
+	if got, err := p.read(api.LogFile, "own", "echo more >>own; ln -sf ../outside own"); got != "mine\n" || err == nil {
+		t.Errorf("a change during the read: got %q and the error %v, want the old content and an error", got, err)
+	}
+}
+
+func TestRead_SaysThatTheFilesWereRemoved(t *testing.T) {
+	p := launch(t, "touch stdout")
+	rel, _ := workdir.RefPath(testhost.Ref(0))
+	jobfile.RemoveBut(p.work.Root(), rel, workdir.IsOutput)
+	if _, err := p.read(api.LogFileList, "", ""); !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), "no longer has") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRemoveInputs_KeepsOutput(t *testing.T) {
+	p := launch(t, "mkdir src; touch src/same changed")
+	p.shell("echo 1 >changed; touch src/new")
+	rel, _ := workdir.RefPath(testhost.Ref(0))
+	leftfiles.RemoveInputs(p.work, rel)
+	p.shell("test ! -e src/same")
+	p.wantSummary("2 files: changed, src/new")
+}

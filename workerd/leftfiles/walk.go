@@ -1,0 +1,121 @@
+//go:build linux
+
+package leftfiles
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+// Limits of one walk.
+const (
+	maxEntries = 500_000
+	maxDepth   = 64 // each level holds a file descriptor
+)
+
+// isPrivate reports whether a path is Hearth's own. Some of these files hold credentials.
+func isPrivate(name string) bool {
+	for part := range strings.SplitSeq(name, "/") {
+		if strings.HasPrefix(part, ".hearth") && part != api.ExecutorProjectDir {
+			return true
+		}
+	}
+	return workdir.IsOutput(name)
+}
+
+// isNoise reports whether a path is a by-product of Python or Spark. It is listed only if the user names it.
+func isNoise(name string) bool {
+	base := path.Base(name)
+	switch {
+	case base == "__pycache__", base == "_temporary":
+		return true
+	case name == "derby.log", name == "metastore_db", strings.HasPrefix(name, "artifacts/spark-"):
+		return true
+	}
+	return strings.HasPrefix(base, ".") && strings.HasSuffix(base, ".crc")
+}
+
+// walker visits the regular files in a process's directory.
+type walker struct {
+	only  string                                  // if set, the one file or directory to visit
+	visit func(name string, st *unix.Stat_t) bool // false ends the walk
+
+	top        unix.Stat_t
+	entries    int
+	stopped    bool
+	incomplete bool
+}
+
+// walk reports whether it has seen everything.
+func (w *walker) walk(ctx context.Context, dir *os.File) (complete bool) {
+	if unix.Fstat(int(dir.Fd()), &w.top) != nil {
+		return false
+	}
+	w.enter(ctx, dir, ".")
+	return !w.stopped && !w.incomplete
+}
+
+func (w *walker) enter(ctx context.Context, parent *os.File, name string) {
+	dir, err := jobfile.OpenNoFollow(parent, path.Base(name), unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		w.noteError(err)
+		return
+	}
+	defer dir.Close()
+	var st unix.Stat_t
+	if unix.Fstat(int(dir.Fd()), &st) != nil || st.Uid != w.top.Uid || st.Dev != w.top.Dev {
+		return // the job has moved another user's directory here, or mounted something
+	}
+	for err == nil && !w.stopped {
+		var names []string
+		names, err = dir.Readdirnames(1024)
+		for _, base := range names {
+			w.entries++
+			if w.stopped || w.entries > maxEntries || ctx.Err() != nil {
+				w.stopped = true
+				return
+			}
+			w.examine(ctx, dir, path.Join(name, base))
+		}
+	}
+	w.noteError(err)
+}
+
+func (w *walker) examine(ctx context.Context, parent *os.File, name string) {
+	named := strings.HasPrefix(w.only+"/", name+"/")
+	selected := w.only == "" || strings.HasPrefix(name+"/", w.only+"/")
+	isOutput := selected && !isNoise(name)
+	wanted := named || isOutput
+	if !wanted || isPrivate(name) {
+		return
+	}
+	var st unix.Stat_t
+	err := unix.Fstatat(int(parent.Fd()), path.Base(name), &st, unix.AT_SYMLINK_NOFOLLOW)
+	switch {
+	case err != nil:
+		w.noteError(err)
+	case len(name) > api.MaxFilePath || strings.Count(name, "/") >= maxDepth:
+		w.incomplete = true
+	case st.Mode&unix.S_IFMT == unix.S_IFDIR:
+		w.enter(ctx, parent, name)
+	case st.Mode&unix.S_IFMT == unix.S_IFREG && selected:
+		w.stopped = !w.visit(name, &st)
+	}
+}
+
+func (w *walker) noteError(err error) {
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) {
+		w.incomplete = true
+	}
+}
