@@ -17,6 +17,9 @@ const (
 	Guard Feature = "guard"
 	// Codecs loads the native compression libraries while the disk has room for them.
 	Codecs Feature = "codecs"
+	// Files lets an executor reach the working directory of a cluster-mode driver on another host, and records when
+	// Spark fetches inputs into the executor's own.
+	Files Feature = "files"
 	// Allocation makes a driver load the plugin of [AddAllocationPlugin], unless its properties have their own list
 	// of default plugins.
 	Allocation Feature = "allocation"

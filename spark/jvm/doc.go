@@ -2,8 +2,8 @@
 // change it.
 //
 //   - agent: the Java agent of drivers and executors, which guards their ports, and the plugin that adapts dynamic
-//     allocation. It also reports a driver's progress and marks Spark's routine log records. It is
-//     committed as [AgentJar].
+//     allocation. It also reports a driver's progress, marks Spark's routine log records, and serves a driver's
+//     directory to its executors. It is committed as [AgentJar].
 //   - driver: the main class of a cluster-mode driver, and the plugin for its event log.
 //   - python: the module whose connect() returns a job's own Spark session.
 //   - server: the main classes of Spark Connect servers and History Servers.

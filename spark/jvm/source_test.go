@@ -46,11 +46,12 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 func TestNames_AreTheSameInGo(t *testing.T) {
 	onlyInJava := []string{".hearth-downloads", "hearth-allocation", "hearth-progress", "hearth-warm-up"}
 	var goSource strings.Builder
-	patterns := []string{"../*/*.go", "../../model/*.go", "../../config/*.go", "../../web/*.go", "../../executor/*.go", "../../workerd/proclog/*.go"}
-	for _, pattern := range patterns {
-		goSource.WriteString(readAll(t, pattern))
+	for _, pattern := range []string{
+		"spark/*/*.go", "model/*.go", "config/*.go", "web/*.go", "executor/*.go", "workerd/proclog/*.go", "workerd/leftfiles/*.go",
+		"internal/projectzip/*.go", "cmd/internal/project/*.py", "python/src/hearth_spark/_session.py",
+	} {
+		goSource.WriteString(readAll(t, "../../"+pattern))
 	}
-	goSource.WriteString(readAll(t, "../../internal/projectzip/*.go") + readAll(t, "../../cmd/internal/project/*.py"))
 	inGo := strings.ToLower(goSource.String()) // as in headers
 	for _, match := range sharedName.FindAllStringSubmatch(readAll(t, "*/*.java")+readAll(t, "*/*.py"), -1) {
 		name := match[1]

@@ -112,7 +112,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	}
 	j := jvmSpec{
 		classPath: spec.ClassPath, libraryPath: spec.LibraryPath, env: ParseEnv(o.Spec.Command.Env),
-		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, fullHeapMiB: o.FullHeapMiB,
+		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, fullHeapMiB: o.FullHeapMiB, isExecutor: true,
 	}
 	j.defaults = migrationOptions()
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")

@@ -27,6 +27,7 @@ type jvmSpec struct {
 	env                             Env      // on top of Installation.Env
 	defaults                        []string // options that the java-opts file and options override
 	authenticates                   bool     // the process has a Spark secret
+	isExecutor                      bool
 }
 
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
@@ -63,10 +64,14 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 // agentOption loads the agent from the working directory. Without authentication it has nothing to guard, and
 // must not refuse a release that it does not know.
 func (j jvmSpec) agentOption() string {
+	features := []jvm.Feature{jvm.Codecs}
 	if j.authenticates {
-		return jvm.AgentOption(jvm.AgentJarName, jvm.Guard, jvm.Codecs)
+		features = []jvm.Feature{jvm.Guard, jvm.Codecs}
 	}
-	return jvm.AgentOption(jvm.AgentJarName, jvm.Codecs)
+	if j.isExecutor {
+		features = append(features, jvm.Files)
+	}
+	return jvm.AgentOption(jvm.AgentJarName, features...)
 }
 
 // tunesJIT matches the options that decide when HotSpot compiles a method, and files that could hold some.

@@ -13,6 +13,9 @@ public class HearthAgent {
     if (features.contains("guard")) {
       guardPorts(jvm);
     }
+    if (features.contains("files")) {
+      hookFiles(jvm);
+    }
     if (features.contains("codecs")) {
       HearthCodecs.load();
     }
@@ -24,6 +27,16 @@ public class HearthAgent {
 
   private static boolean seesSpark() {
     return ClassLoader.getSystemResource("org/apache/spark/SparkConf.class") != null;
+  }
+
+  private static void hookFiles(Instrumentation jvm) {
+    try {
+      HearthFileHooks.install(jvm);
+    } catch (Throwable e) { // most jobs use no relative path
+      System.err.println(
+          "WARNING: Hearth: with this Spark release, relative paths do not work across hosts: "
+              + e);
+    }
   }
 
   private static void guardPorts(Instrumentation jvm) {

@@ -9,7 +9,7 @@ import org.apache.xbean.asm9.MethodVisitor;
 import org.apache.xbean.asm9.Opcodes;
 
 /**
- * Makes Hearth's only two changes to Spark's code, with the ASM library that ships with Spark:
+ * Makes the guard's two changes to Spark's code, with the ASM library that ships with Spark:
  *
  * <ul>
  *   <li>TransportRequestHandler.channelActive starts with HearthGuard.attach(channel, rpcHandler).
@@ -59,7 +59,7 @@ class HearthGuardInstaller implements ClassFileTransformer {
   }
 
   /** Does not initialize the class, which would start Spark's logging too early. */
-  private static Class load(String name) throws ClassNotFoundException {
+  static Class load(String name) throws ClassNotFoundException {
     return Class.forName(name.replace('/', '.'), false, ClassLoader.getSystemClassLoader());
   }
 

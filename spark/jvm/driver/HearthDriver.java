@@ -102,7 +102,7 @@ public class HearthDriver extends SparkSubmit {
       conf.set("spark.archives", project.toURI() + "#.hearth-project," + own);
     }
     String plugins = "spark.plugins.defaultList";
-    conf.set(plugins, "HearthProgress,HearthDifferences," + conf.get(plugins, ""));
+    conf.set(plugins, "HearthProgress,HearthDifferences,HearthFiles," + conf.get(plugins, ""));
     try {
       addPlugin("HearthEventLog", ".hearth-event-log.java", conf);
     } catch (Exception e) {
@@ -135,6 +135,7 @@ public class HearthDriver extends SparkSubmit {
   private static void prepareDirectory(SparkSubmitArguments args) {
     SparkConf conf = args.toSparkConf(Option.empty());
     String location = args.primaryResource();
+    HearthFetches.begin();
     try {
       if (!args.isPython() && !args.isR() && !location.equals("spark-internal")) {
         args.primaryResource_$eq(
@@ -159,6 +160,8 @@ public class HearthDriver extends SparkSubmit {
       System.err.println(
           ("Cannot fetch " + location + " on the worker: " + e).replaceAll("\\?\\S*", ""));
       System.exit(1);
+    } finally {
+      HearthFetches.end();
     }
   }
 

@@ -48,6 +48,9 @@ func writeToTmp(t *testing.T, s e2e.SparkInstall) {
 		"--", "sh", "-c", "cat /tmp/rows/part-* | wc -l")
 	wantMatches(t, next.WantCode(t, 0).Stdout, `^10\n$`)
 
+	// With this leftover, the executor cannot tell that its driver has another /tmp.
+	r.hearth(t, rigSubmitter, "submit", "--wait", "--private-dir", "--require", "host=host2",
+		"--", "mkdir", "-p", "/tmp/stranded/_temporary/0").WantCode(t, 0)
 	got = submit(r.hosts[1], program, "/tmp/stranded")
 	wantMatches(t, got, `warning: executor 0 on (\S+ \(host )?host2\)? wrote output that its driver cannot see; .*: /tmp/stranded;`)
 
