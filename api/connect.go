@@ -2,22 +2,22 @@ package api
 
 import "github.com/hearthd/hearth/model"
 
-// StartConnectServerRequest starts the caller's Spark Connect server. The zero value keeps a server that
-// is already there.
+// StartConnectServerRequest starts a Spark Connect server, unless the caller has one with the same properties. The
+// zero value asks for the caller's default server, which has the saved properties.
 type StartConnectServerRequest struct {
-	// Restart replaces an existing server, whose sessions are lost. Other properties replace only an unused one.
+	// Restart replaces an existing server, whose sessions are lost, and saves the properties.
 	Restart bool
-	// OwnSessions is the number of open sessions with which a server still counts as unused.
-	OwnSessions int32
+	// IgnoreSaved neither uses nor changes the saved properties.
+	IgnoreSaved bool
 	// ResetProperties removes the caller's saved properties before Properties are added.
 	ResetProperties bool
 	// Unset is like ResetProperties for the properties with these names.
 	Unset []string
-	// Properties are Spark properties to save. An empty value removes one, and clears a default list too.
+	// Properties are added to the saved ones. An empty value removes one, and clears a default list too.
 	Properties map[string]string
 }
 
-// ConnectServersView lists the users who have a Spark Connect server or saved properties, by name.
+// ConnectServersView lists the Spark Connect servers that are active or have saved properties, by user.
 type ConnectServersView struct {
 	Version   int                 `json:"version"`
 	Staleness Staleness           `json:"staleness"`
@@ -26,16 +26,18 @@ type ConnectServersView struct {
 	NextPageToken string `json:"next_page_token"`
 }
 
-// ConnectServerView describes one user's Spark Connect server.
+// ConnectServerView describes one Spark Connect server.
 type ConnectServerView struct {
 	User string `json:"user"`
 	Own  bool   `json:"own"` // it is the caller's
+	// Default is set for the server that the user reaches with a plain sc:// URL. Its Properties are saved.
+	Default bool `json:"default"`
 	// Job and the fields up to Properties describe the server's job. They are empty without one.
 	Job         model.JobID    `json:"job"`
 	State       model.JobState `json:"state"`
 	Queue       string         `json:"queue"`
 	SubmittedAt string         `json:"submitted_at"`
 	Wait        *WaitView      `json:"wait,omitempty"` // as in JobView
-	// Properties are the user's saved ones, as sorted and redacted NAME=VALUE, or Hidden.
+	// Properties are the user's own, as sorted and redacted NAME=VALUE, or Hidden.
 	Properties []string `json:"properties"`
 }

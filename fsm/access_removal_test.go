@@ -36,7 +36,7 @@ func (w *world) wantRemoved(user string, b belongings, want bool) {
 	w.t.Helper()
 	_, hasToken := w.token(user)
 	_, hasSecret := w.v().Secret(user, "db")
-	_, hasServer := w.v().UserServer(user)
+	hasServer := len(w.v().ConnectServers(user)) > 0
 	for what, got := range map[string]bool{
 		"token": !hasToken, "secret": !hasSecret, "Spark Connect server": !hasServer,
 		"application":      w.app(b.app).State == model.JobKilled && w.v().RemovedSince(user, b.app),

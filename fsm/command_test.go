@@ -222,6 +222,8 @@ func samples() map[string]*replogv1.Command {
 	})
 	out["start_user_server"] = startConnect("ann", true, "1")
 	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
+	out["start_user_server"].GetStartUserServer().IgnoreSaved = true
+	out["start_user_server"].GetStartUserServer().Evict = string(sampleApp)
 	out["rerun"] = rerunWith(sampleApp, fullDriverSpec())
 	out["rerun"].GetRerun().GetSubmission().PythonLock = lockHead
 	out["submit_job"].GetSubmitJob().Key = "0123456789"

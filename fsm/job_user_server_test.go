@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/spark/driverstate"
 )
 
-// startConnect returns the command of an unverified user. It saves one property unless value is empty.
+// startConnect returns the command of an unverified user. It has one property unless value is empty.
 func startConnect(user string, restart bool, value string) *replogv1.Command {
 	c := startUserServer(user, driverOf(true))
 	p := c.GetStartUserServer()
@@ -24,18 +24,51 @@ func startConnect(user string, restart bool, value string) *replogv1.Command {
 
 func (w *world) connectIs(user string, driver model.JobID, value string) {
 	w.t.Helper()
-	s, ok := w.v().UserServer(model.QualifiedName(user, false))
-	if ok != (driver != "" || value != "") || ok && (s.Driver != driver || s.Properties["spark.a"] != value) {
-		w.t.Fatalf("the record of %s is %+v, want driver %q and property %q", user, s, driver, value)
+	servers := w.v().ConnectServers(model.QualifiedName(user, false))
+	if servers.Default() != driver || servers.SavedProperties()["spark.a"] != value {
+		w.t.Fatalf("the default of %s is %q with %v, want driver %q and property %q", user, servers.Default(), servers.SavedProperties(), driver, value)
 	}
 }
 
-func TestConnect_OneServerPerUser(t *testing.T) {
+func TestConnect_EvictsOnlyTheCallersServerAndOnlyAtTheLimit(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	evicting := func(value string, victim model.JobID) *replogv1.Command {
+		c := startConnect("ann", false, value)
+		c.GetStartUserServer().Evict = string(victim)
+		return c
+	}
+	bobs, saved := w.must(startConnect("bob", false, "")).Job, w.must(startConnect("ann", true, "saved")).Job
+	w.must(evicting("", saved))
+	last := w.must(evicting("third", saved)).Job
+	w.must(evicting("third", saved))
+	w.rejected(evicting("fourth", ""), model.RejectJobActive)
+	w.rejected(evicting("fourth", bobs), model.RejectJobActive)
+	bad := evicting("fourth", saved)
+	bad.GetStartUserServer().Spec.Queue = "missing"
+	w.rejected(bad, model.RejectInvalid)
+	for i := range 20 {
+		last = w.must(evicting(fmt.Sprint(i), last)).Job
+	}
+	restart := startConnect("ann", true, "19")
+	restart.GetStartUserServer().IgnoreSaved = true
+	if w.must(restart).Job == last {
+		t.Error("a restart has kept the server")
+	}
+	w.connectIs("ann", saved, "saved")
+	if got := len(w.v().ConnectServers(model.QualifiedName("ann", false))); got != model.MaxConnectServers {
+		t.Errorf("got %d records, want %d", got, model.MaxConnectServers)
+	}
+	w.must(evicting("fourth", saved))
+	w.connectIs("ann", "", "saved")
+}
+
+func TestConnect_OneServerPerUserAndProperties(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	verified := startConnect("ann", false, "")
 	verified.Credential = "certificate"
-	res := w.do(startConnect("ann", false, ""), startConnect("ann", false, "stale"), startConnect("bob", false, ""), verified)
+	res := w.do(startConnect("ann", false, ""), startConnect("ann", false, ""), startConnect("bob", false, ""), verified)
 	if res[0].Job != res[1].Job || w.v().CountActiveDrivers() != 3 {
 		t.Fatalf("got %+v, want one driver each for ann, bob and the verified ann", res)
 	}
@@ -100,18 +133,18 @@ func TestConnect_RevokingLastTokenRemovesProperties(t *testing.T) {
 	w.tick += 60_000
 
 	w.must(revokeToken(hashOf("old")))
-	if s, ok := w.v().UserServer(ann); !ok || s.Properties["spark.a"] != "1" {
+	if s := w.v().ConnectServers(ann); s.SavedProperties()["spark.a"] != "1" {
 		t.Fatalf("with a token left, the record is %+v, want its property", s)
 	}
 	w.must(revokeToken(hashOf("new")))
-	if s, ok := w.v().UserServer(ann); !ok || s.Driver != driver || len(s.Properties) > 0 {
-		t.Fatalf("without a valid token, the record is %+v, want only its driver", s)
+	if s := w.v().ConnectServers(ann); len(s) != 1 || s[0].Driver != driver || s[0].Saved || s.Default() != "" {
+		t.Fatalf("without a valid token, the record is %+v, want a driver that is no longer the default", s)
 	}
 	if action := w.v().Audit(0)[0].Action; !strings.Contains(action, "Spark Connect properties") {
 		t.Errorf("the audit log ends with %q, want the removal", action)
 	}
 	w.must(killJob(driver))
-	if s, ok := w.v().UserServer(ann); ok {
+	if s := w.v().ConnectServers(ann); len(s) > 0 {
 		t.Errorf("a removed user has the record %+v", s)
 	}
 }

@@ -39,7 +39,7 @@ type state struct {
 	executors table[model.Executor]      // the processes that have not exited, by processKey
 	requests  table[cachedResult]        // by requestKey
 	audit     table[model.AuditLine]     // by sequence number
-	servers   table[model.UserServer]    // by owner
+	servers   table[model.UserServer]    // by Key
 	tokens    table[model.Token]         // by id
 	secrets   table[model.StoredSecret]  // by secretKey
 	removals  table[model.Removal]       // by user

@@ -309,7 +309,7 @@ func (m *Master) wireServices() {
 			Addr: m.GRPCAddr(), View: view, Views: m.views, Committer: committer,
 			Leader: m.leader, Cluster: m.cluster, CatchUp: m.access.CatchUp,
 			ConnectSpec: m.userServers.ConnectSpec, HistorySpec: m.userServers.HistorySpec,
-			CountSessions: m.userServers.CountSessions,
+			ChooseIdle: m.userServers.ChooseIdle,
 		},
 		Submissions: &endpoint.SubmissionService{
 			Views: m.views, Committer: committer, Resubmitter: endpoint.Resubmitter{View: view, Uploads: m.uploads},

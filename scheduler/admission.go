@@ -99,10 +99,11 @@ func (a *Admission) Admits(d *model.Job) bool {
 		return true // there is no Spark job to wait for
 	}
 	slotIsFree := !a.taken[slotOf(d)]
+	furtherNotebook := d.IsNotebook() && !slotIsFree // more servers must not give a user more cores
 	switch {
 	case slotIsFree && a.hasTwoCoresBeside(a.kept, d):
 		return true
-	case Urgent(d): // it may exceed the level by half
+	case Urgent(d) && !furtherNotebook: // it may exceed the level by half
 		return model.Amount{}.Plus(3, a.Level(d.Tenant())).Covers(model.Amount{}.Plus(2, a.needWith(d)))
 	case slotIsFree:
 		return a.LevelHasRoom(d)

@@ -30,8 +30,8 @@ type clusterParts struct {
 // ownWork is the viewer's own part of the cluster.
 type ownWork struct {
 	User string
-	// Notebook is the user's Spark Connect server, if there is one. ConnectURL is empty if Spark Connect is off.
-	Notebook   *api.JobView
+	// Notebooks are the user's Spark Connect servers. ConnectURL is empty if Spark Connect is off.
+	Notebooks  []api.JobView
 	ConnectURL string
 
 	Trouble []attention.Item // jobs that keep crashing, and schedules that are failing
@@ -137,8 +137,8 @@ func (h *Handler) ownWork(who api.Reader, s *Snapshot) (*ownWork, error) {
 			continue
 		}
 		withNotebook++
-		if job.ID == account.ConnectServer {
-			own.Notebook = new(activeRow(who, s, job, details))
+		if slices.Contains(account.ConnectServers, job.ID) {
+			own.Notebooks = append(own.Notebooks, activeRow(who, s, job, details))
 			continue
 		}
 		own.Active++
@@ -165,7 +165,9 @@ func (h *Handler) ownWork(who api.Reader, s *Snapshot) (*ownWork, error) {
 }
 
 // Empty reports whether the user has no work, past or present.
-func (o *ownWork) Empty() bool { return len(o.Jobs) == 0 && len(o.Trouble) == 0 && o.Notebook == nil }
+func (o *ownWork) Empty() bool {
+	return len(o.Jobs) == 0 && len(o.Trouble) == 0 && len(o.Notebooks) == 0
+}
 
 // shows reports whether o, which may be nil, has an item about the same job or schedule.
 func (o *ownWork) shows(item attention.Item) bool {

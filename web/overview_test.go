@@ -49,7 +49,7 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	other, server := fakeApp(7, "bob's job", model.JobRunning, "", ""), fakeApp(8, "connect", model.JobRunning, "", "")
 	other.User, server.ID, server.UIURL = "bob", "driver-20261130120000-0008", "http://driver:4040"
 	*apps = append(*apps, other, server)
-	s.account = Account{Limit: model.Limit{Cores: 40}, ConnectServer: server.ID}
+	s.account = Account{Limit: model.Limit{Cores: 40}, ConnectServers: []model.JobID{server.ID}}
 	s.waiting = []api.Why{fakeWhy("app-20261130120000-0002", "waiting for memory", true)}
 	s.snap.Ended[0].Reason = "no such table"
 	page := pageAs(s, "ada", model.RoleSubmitter, "/")

@@ -71,8 +71,8 @@ type Source interface {
 type Account struct {
 	Limit  model.Limit
 	Groups []string
-	// ConnectServer is the active driver that runs the user's Spark Connect server, or empty.
-	ConnectServer model.JobID
+	// ConnectServers are the active drivers that run the user's Spark Connect servers.
+	ConnectServers []model.JobID
 }
 
 // Snapshot is a consistent, immutable view of the replicated state.

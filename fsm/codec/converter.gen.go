@@ -1038,6 +1038,7 @@ func UserServerFromProto(source *v1.UserServer) *model.UserServer {
 		modelUserServer.Verified = (*source).Verified
 		modelUserServer.Driver = model.JobID((*source).Driver)
 		modelUserServer.Properties = decodeLabels((*source).Properties)
+		modelUserServer.Saved = (*source).Saved
 		modelUserServer.HistoryOf = model.JobID((*source).HistoryOf)
 		pModelUserServer = &modelUserServer
 	}
@@ -1053,6 +1054,7 @@ func UserServerToProto(source *model.UserServer) *v1.UserServer {
 		replogv1UserServer.Driver = modelJobIDToString((*source).Driver)
 		replogv1UserServer.Properties = encodeLabels((*source).Properties)
 		replogv1UserServer.HistoryOf = modelJobIDToString((*source).HistoryOf)
+		replogv1UserServer.Saved = (*source).Saved
 		pReplogv1UserServer = &replogv1UserServer
 	}
 	return pReplogv1UserServer

@@ -1,12 +1,10 @@
 package endpoint
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/hearthd/hearth/api"
@@ -28,8 +26,8 @@ type UserServerService struct {
 	Leader    Leader
 	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
 	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
-	// CountSessions counts the sessions on a Spark Connect server, if that is ready. It may block for seconds.
-	CountSessions func(context.Context, model.JobID) (n int, ready bool, err error)
+	// ChooseIdle returns which of a user's servers makes room for another. It may block for seconds.
+	ChooseIdle func(context.Context, []*model.Job) (model.JobID, error)
 	// HistorySpec returns the driver of an application's History Server.
 	HistorySpec func(*model.HistoryRecord) (model.JobSpec, error)
 	Cluster     *ClusterService
@@ -40,7 +38,8 @@ type UserServerService struct {
 
 var _ rpc.UserServerService = (*UserServerService)(nil)
 
-// StartConnectServer submits the caller's Spark Connect server with the caller's saved properties.
+// StartConnectServer returns the caller's Spark Connect server with the requested properties, which it submits if
+// necessary.
 func (s *UserServerService) StartConnectServer(
 	ctx context.Context, call rpc.CallInfo, req api.StartConnectServerRequest,
 ) (api.SubmitJobResponse, error) {
@@ -48,17 +47,18 @@ func (s *UserServerService) StartConnectServer(
 		return api.SubmitJobResponse{}, s.Leader.NotLeader()
 	}
 	owner := auth.CallerOf(ctx).QualifiedName()
-	if len(req.Properties)+len(req.Unset) > 0 { // two notebooks that start together must not both replace the server
+	if len(req.Properties)+len(req.Unset) > 0 { // two notebooks that start together must not count on the same room
 		if _, busy := s.changing.LoadOrStore(owner, true); busy {
 			return api.SubmitJobResponse{}, fmt.Errorf(
-				"%w: another request is changing your Spark Connect server", model.ErrUnavailable)
+				"%w: another request is starting a Spark Connect server for you", model.ErrUnavailable)
 		}
 		defer s.changing.Delete(owner)
 	}
 	props := map[string]string{}
-	saved, hadServer := s.View().UserServer(owner)
-	if hadServer && !req.ResetProperties {
-		maps.Copy(props, saved.Properties)
+	v := s.View()
+	servers := v.ConnectServers(owner)
+	if !req.IgnoreSaved && !req.ResetProperties {
+		maps.Copy(props, servers.SavedProperties())
 	}
 	for _, name := range req.Unset {
 		delete(props, name)
@@ -72,19 +72,20 @@ func (s *UserServerService) StartConnectServer(
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}
-	restart := req.Restart
-	if !restart {
-		restart, err = s.mustReplace(ctx, saved, props, int(req.OwnSessions))
+	existing, kept := servers.Split(v.Job, props, req.Restart && !req.IgnoreSaved)
+	var evict model.JobID
+	if len(kept) >= model.MaxConnectServers {
+		evict, err = s.ChooseIdle(ctx, kept)
 		if err != nil {
 			return api.SubmitJobResponse{}, err
 		}
 	}
 	start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
-		Spec: codec.SpecToProto(spec), Restart: restart,
+		Spec: codec.SpecToProto(spec), Restart: req.Restart, IgnoreSaved: req.IgnoreSaved, Evict: string(evict),
 		Properties: codec.UserServerToProto(&model.UserServer{Properties: props}).GetProperties(),
 	}}
 	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: start})
-	if hadServer && saved.Driver == res.Job { // it is still running, with the size that it has
+	if len(existing) > 0 && existing[0].ID == res.Job { // it is still running, with the size that it has
 		sizing = ""
 	}
 	return api.SubmitJobResponse{Job: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
@@ -105,51 +106,6 @@ func (s *UserServerService) specWithoutEmptyValues(user string, props map[string
 		}
 	}
 	return s.ConnectSpec(user, props)
-}
-
-// mustReplace reports whether a user's server, if there is one, has other properties than wanted. saved may be nil.
-// The error wraps model.ErrConflict if replacing the server would disturb another notebook.
-func (s *UserServerService) mustReplace(
-	ctx context.Context, saved *model.UserServer, wanted map[string]string, ownSessions int,
-) (bool, error) {
-	if saved == nil {
-		return len(wanted) > 0, nil // a concurrent request may be starting a server without them
-	}
-	if maps.Equal(saved.Properties, wanted) {
-		return false, nil
-	}
-	sessions, ready, err := s.CountSessions(ctx, saved.Driver)
-	d, exists := s.View().Job(saved.Driver)
-	starting := exists && !ready && !d.Queued() && !d.Killing
-	var use string
-	switch {
-	case sessions > max(ownSessions, 0):
-		use = "has " + model.Plural(sessions, "open session")
-	case starting && len(saved.Properties) > 0: // one without properties may only be warming up
-		use = "is starting for an earlier request"
-	default:
-		return true, err
-	}
-	return false, fmt.Errorf("%w: your Spark Connect server %s %s, and differs in: %s",
-		model.ErrConflict, saved.Driver, use, strings.Join(differences(saved.Properties, wanted), ", "))
-}
-
-// differences names the properties whose values differ. It omits the values, which may be long or private.
-func differences(a, b map[string]string) (names []string) {
-	labels := map[string]string{
-		model.SparkRequirementsProperty: "requirements or project code",
-		model.SparkPythonProperty:       "Python version",
-		model.SparkSecretsProperty:      "secrets",
-	}
-	for _, props := range []map[string]string{a, b} {
-		for name := range props {
-			if a[name] != b[name] {
-				names = append(names, cmp.Or(labels[name], name))
-			}
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }
 
 // ConnectServers lists one page of the Spark Connect servers in this replica.
@@ -175,6 +131,7 @@ func (s *UserServerService) ConnectServers(
 func connectServerView(v *fsm.View, caller auth.Caller, server *model.UserServer) api.ConnectServerView {
 	own := server.Owner() == caller.QualifiedName()
 	view := api.ConnectServerView{User: server.User, Own: own, Job: server.Driver}
+	view.Default = server.Driver == v.ConnectServers(server.Owner()).Default()
 	if d, ok := v.Job(server.Driver); ok {
 		view.State = d.State
 		view.Queue = d.Spec.QueueName()

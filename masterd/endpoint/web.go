@@ -243,8 +243,10 @@ func (s *WebSource) Account(user string) web.Account {
 			account.Groups = append(account.Groups, group.Name)
 		}
 	}
-	if server, ok := v.UserServer(model.QualifiedName(user, true)); ok {
-		account.ConnectServer = server.Driver
+	for _, server := range v.ConnectServers(model.QualifiedName(user, true)) {
+		if server.Driver != "" {
+			account.ConnectServers = append(account.ConnectServers, server.Driver)
+		}
 	}
 	return account
 }

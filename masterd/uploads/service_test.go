@@ -43,7 +43,7 @@ func TestReferenced_IncludesTheWheelOfAStoppedConnectServer(t *testing.T) {
 	wheel := model.Wheel{File: "a-1-py3-none-any.whl", SHA256: key.SHA256}
 	saved := &model.UserServer{Properties: map[string]string{model.SparkRequirementsProperty: wheel.String()}}
 	started := state.Commit(&replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
-		Spec: codec.SpecToProto(teststate.DriverSpec()), Properties: codec.UserServerToProto(saved).GetProperties(),
+		Spec: codec.SpecToProto(teststate.DriverSpec()), Properties: codec.UserServerToProto(saved).GetProperties(), Restart: true,
 	}}})
 	state.Fail(state.Place(started.Job))
 	if got := NewService(Deps{View: state.View}).referenced(); len(got) != 1 || got[0] != key {

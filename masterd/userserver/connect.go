@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/scheduler/explain"
@@ -27,26 +27,6 @@ func (m *Manager) ConnectSpec(user string, properties map[string]string) (model.
 			"set spark.connect_port on all masters", model.ErrInvalid, m.deps.Addr)
 	}
 	return m.cfg.Connect.Spec(user, properties, m.deps.Site())
-}
-
-// CountSessions returns the number of sessions on a Spark Connect server, and false if the server takes no calls. It
-// waits for the response to the next heartbeat, because a client may have come or gone since the last one. The error
-// wraps model.ErrUnavailable if the server does not respond.
-func (m *Manager) CountSessions(ctx context.Context, id model.JobID) (n int, ready bool, err error) {
-	asked := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	for m.ConnectCluster().Server(id).Addr != "" {
-		if activity, ok := m.activity.since(id, asked); ok {
-			return activity.Sessions, true, nil
-		}
-		limit.TurnFrom(ctx).End() // other users' requests must not wait for this server
-		if retry.Sleep(ctx, reportPoll) != nil {
-			return 0, true, fmt.Errorf("%w: your Spark Connect server %s does not say whether it is in use; "+
-				"`hearth spark connect restart` replaces it anyway", model.ErrUnavailable, id)
-		}
-	}
-	return 0, false, nil
 }
 
 // ConnectCluster returns the cluster as this master's Spark Connect proxy needs to see it.
@@ -77,17 +57,37 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 }
 
 func (c connectCluster) Current(caller connect.Caller) model.JobID {
-	if d, ok := serverDriver(c.deps.View(), caller.Owner()); ok {
-		return d.ID
+	v := c.deps.View()
+	d, ok := ownServer(v, caller, cmp.Or(caller.Server, v.ConnectServers(caller.Owner()).Default()))
+	if !ok || d.Stopped() {
+		return ""
 	}
-	return ""
+	return d.ID
+}
+
+// ownServer returns a job if it is, or was, a Spark Connect server of the caller. The ID may come from the client.
+func ownServer(v *fsm.View, caller connect.Caller, id model.JobID) (*model.Job, bool) {
+	d, ok := v.Job(id)
+	if !ok || !d.Connect || model.QualifiedName(d.Principal, d.Verified) != caller.Owner() {
+		return nil, false
+	}
+	return d, true
+}
+
+func (c connectCluster) StopReason(caller connect.Caller) string {
+	v := c.deps.View()
+	d, ok := ownServer(v, caller, caller.Server)
+	switch {
+	case !ok:
+		return ""
+	case d.State == model.JobFinished:
+		return "it was idle for too long, or had to leave its worker or Spark release"
+	}
+	return strings.TrimPrefix(stopReason(v, d), retiredPrefix)
 }
 
 func (c connectCluster) Properties(caller connect.Caller) map[string]string {
-	if s, ok := c.deps.View().UserServer(caller.Owner()); ok {
-		return s.Properties
-	}
-	return nil
+	return c.deps.View().ConnectServers(caller.Owner()).SavedProperties()
 }
 
 func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model.JobID, error) {
@@ -140,9 +140,6 @@ func (c connectCluster) Server(id model.JobID) connect.Server {
 		Age:     time.Duration(c.msSince(readySince)) * time.Millisecond,
 		Attempt: d.Ref(),
 		Secret:  attempt.Secret,
-		OtherHosts: anyWorker(v, func(w *model.Worker) bool {
-			return model.HasLabels(w, app.Spec.Require) && model.SparkHost(w.Offer.GRPCAddr) != host
-		}),
 	}
 }
 

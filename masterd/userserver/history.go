@@ -52,7 +52,7 @@ func (m *Manager) HistoryUI(ctx context.Context, who api.Reader, app model.JobID
 	}
 	v := m.deps.View()
 	owner := model.QualifiedName(rec.Principal, rec.Verified)
-	d, ok := serverDriver(v, model.ServerKey(owner, app))
+	d, ok := serverDriver(v, model.HistoryServerKey(owner, app))
 	if !ok {
 		return nil, m.startHistoryServer(ctx, v, who, app)
 	}

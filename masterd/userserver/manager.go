@@ -113,7 +113,7 @@ func serverDrivers(v *fsm.View) (drivers []*model.Job) {
 	return drivers
 }
 
-// serverDriver returns the driver of the server with a model.ServerKey, unless it is being killed.
+// serverDriver returns the driver of the server with a model.HistoryServerKey, unless it is being killed.
 func serverDriver(v *fsm.View, key string) (*model.Job, bool) {
 	s, ok := v.UserServer(key)
 	if !ok {

@@ -130,12 +130,13 @@ func (m *Manager) historyStrandedReason(v *fsm.View, d *model.Job) string {
 // replacementNeedsOtherWorkers reports whether a new Spark Connect server of the same user would require
 // other worker labels than d. If it would not, replacing a queued server does not help.
 func (m *Manager) replacementNeedsOtherWorkers(v *fsm.View, d *model.Job) bool {
-	s, ok := v.UserServer(model.QualifiedName(d.Principal, d.Verified))
-	if !ok {
-		return false
+	for _, s := range v.ConnectServers(model.QualifiedName(d.Principal, d.Verified)) {
+		if s.Driver == d.ID {
+			spec, err := m.ConnectSpec(s.User, s.Properties)
+			return err == nil && !maps.Equal(spec.Require, d.Spec.Require)
+		}
 	}
-	spec, err := m.ConnectSpec(s.User, s.Properties)
-	return err == nil && !maps.Equal(spec.Require, d.Spec.Require)
+	return false
 }
 
 // leaveReason returns why a placed server should make way for a new one, or "". app may be nil.

@@ -36,12 +36,15 @@ func (m *Manager) yieldAfter(process model.ExecutorRef) time.Duration {
 // askToYield asks the idle processes whose resources the next waiting work needs to yield. History Servers
 // and abandoned servers are not asked: it returns them, each with the reason for killing it.
 func (m *Manager) askToYield(v *fsm.View) map[model.JobID]string {
+	if !v.Settings().Preempts() {
+		m.yieldToOwnServers(v)
+	}
 	y := m.Yield(v)
 	if y == nil {
 		return nil
 	}
 	waiter, chosen := y.Next()
-	reason := "it was idle, and was stopped to make room for " + string(waiter)
+	reason := yieldReason(waiter)
 	kills := map[model.JobID]string{}
 	for _, p := range chosen {
 		d, _ := v.Job(p.Driver)
@@ -52,6 +55,10 @@ func (m *Manager) askToYield(v *fsm.View) map[model.JobID]string {
 		}
 	}
 	return kills
+}
+
+func yieldReason(waiter model.JobID) string {
+	return "it was idle, and was stopped to make room for " + string(waiter)
 }
 
 // abandoned reports whether d is a placed Spark Connect server that has never been ready for a call, so that

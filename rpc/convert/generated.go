@@ -2157,7 +2157,7 @@ func StartConnectServerRequestFromProto(source *v1.StartConnectServerRequest) ap
 	var apiStartConnectServerRequest api.StartConnectServerRequest
 	if source != nil {
 		apiStartConnectServerRequest.Restart = (*source).Restart
-		apiStartConnectServerRequest.OwnSessions = (*source).OwnSessions
+		apiStartConnectServerRequest.IgnoreSaved = (*source).IgnoreSaved
 		apiStartConnectServerRequest.ResetProperties = (*source).ResetProperties
 		apiStartConnectServerRequest.Unset = (*source).Unset
 		apiStartConnectServerRequest.Properties = (*source).Properties
@@ -2171,7 +2171,7 @@ func StartConnectServerRequestToProto(source api.StartConnectServerRequest) *v1.
 	clusterv1StartConnectServerRequest.ResetProperties = source.ResetProperties
 	clusterv1StartConnectServerRequest.Properties = source.Properties
 	clusterv1StartConnectServerRequest.Unset = source.Unset
-	clusterv1StartConnectServerRequest.OwnSessions = source.OwnSessions
+	clusterv1StartConnectServerRequest.IgnoreSaved = source.IgnoreSaved
 	return &clusterv1StartConnectServerRequest
 }
 
@@ -2848,6 +2848,7 @@ func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerV
 	clusterv1ConnectServerView.SubmittedAt = source.SubmittedAt
 	clusterv1ConnectServerView.Properties = source.Properties
 	clusterv1ConnectServerView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
+	clusterv1ConnectServerView.Default = source.Default
 	return &clusterv1ConnectServerView
 }
 
@@ -3431,6 +3432,7 @@ func pClusterv1ConnectServerViewToApiConnectServerView(source *v1.ConnectServerV
 	if source != nil {
 		apiConnectServerView.User = (*source).User
 		apiConnectServerView.Own = (*source).Own
+		apiConnectServerView.Default = (*source).Default
 		apiConnectServerView.Job = model.JobID((*source).Job)
 		apiConnectServerView.State = model.JobState((*source).State)
 		apiConnectServerView.Queue = (*source).Queue

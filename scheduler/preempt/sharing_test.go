@@ -299,6 +299,23 @@ func TestSharing_NotebookStartsBesideItsOwnersBackfill(t *testing.T) {
 	tm.settles(strings.Repeat("ann:1 ", 12) + "ann:waits")
 }
 
+func TestSharing_FurtherNotebooksStayWithinTheLevel(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, 8)
+	tm.start(longJob("bob"))
+	tm.settles("bob:7")
+	for range model.MaxConnectServers {
+		tm.start(sparkJob{user: "ann", mode: notebook, tasks: endless, taskSeconds: endless})
+		tm.run(120)
+	}
+	tm.settles("bob:3 ann:1 ann:1 ann:waits")
+	job := tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: 5})
+	tm.run(180)
+	if job.tasks > 0 {
+		t.Errorf("the notebooks keep their owner's job waiting: %s", tm.state())
+	}
+}
+
 func TestSharing_NotebookAndOneJobRunAtAnyLevel(t *testing.T) {
 	t.Parallel()
 	tm := smallTeam(t)

@@ -82,6 +82,8 @@ func (tm *team) start(job sparkJob) *sparkJob {
 		job.driver = tm.must(fromUser(job.user, submitJob(spec))).Job
 	case notebook:
 		start := &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{Spec: codec.SpecToProto(spec)}}
+		own := &model.UserServer{Properties: map[string]string{"spark.app.name": fmt.Sprint(tm.entries)}}
+		start.StartUserServer.Properties = codec.UserServerToProto(own).GetProperties()
 		job.driver = tm.must(&replogv1.Command{Principal: job.user, Kind: start}).Job
 	}
 	tm.jobs = append(tm.jobs, &job)

@@ -1,5 +1,5 @@
-// Package connect gives each user a Spark Connect server behind every master's port. A [Template] describes
-// the server as an ordinary cluster-mode driver, and a [Proxy] starts it and forwards the user's calls.
+// Package connect gives each user Spark Connect servers behind every master's port. A [Template] describes
+// a server as an ordinary cluster-mode driver, and a [Proxy] starts it and forwards the user's calls.
 //
 // The proxy copies HTTP/2 streams without decoding plans or results, so it works with every release of the
 // protocol and its memory does not depend on their size. It has no state that a session needs: Spark's

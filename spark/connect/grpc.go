@@ -49,10 +49,17 @@ var errOtherService = errors.New("this port serves only Spark Connect; Hearth's 
 // sessionChanged is the error class after which Spark's clients replace their session in getOrCreate.
 const sessionChanged = "INVALID_HANDLE.SESSION_CHANGED"
 
-var errSessionEnded = errors.New("[" + sessionChanged + "] this session has ended with your Spark Connect server, " +
-	"which was idle, " +
-	"had to leave its worker or Spark release, was stopped or has failed (see `hearth job list --all`): " +
-	"call hearth_spark.connect() or getOrCreate() for a new one")
+var errSessionEnded = errors.New("[" + sessionChanged + "] this session has ended with your Spark Connect server")
+
+// sessionEnded wraps errSessionEnded. reason is empty if it is unknown why the server has stopped.
+func sessionEnded(id model.JobID, reason string) error {
+	const advice = "call hearth_spark.connect() or getOrCreate() for a new one"
+	if reason != "" {
+		return fmt.Errorf("%w %s (%s): %s", errSessionEnded, id, reason, advice)
+	}
+	return fmt.Errorf("%w, which was idle, had to leave its worker or Spark release, was stopped or has failed "+
+		"(see `hearth job list --all`): %s", errSessionEnded, advice)
+}
 
 // interrupted explains why a call to a server has ended with err.
 func interrupted(call *http.Request, err error) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
@@ -177,6 +178,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
+	caller.Server = model.JobID(r.Header.Get(serverHeader))
 	resp, err := p.send(call, caller)
 	if err != nil {
 		return err

@@ -78,6 +78,8 @@ func (f *fakeCluster) CatchUp(context.Context) error {
 
 func (*fakeCluster) Properties(Caller) map[string]string { return nil }
 
+func (*fakeCluster) StopReason(Caller) string { return "" }
+
 func (*fakeCluster) Why(Caller, model.JobID) string { return "" }
 
 func (*fakeCluster) Notices() map[model.JobID]Notice { return nil }

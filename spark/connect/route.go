@@ -14,6 +14,9 @@ import (
 	"github.com/hearthd/hearth/security/limit"
 )
 
+// serverHeader chooses among a user's servers. Spark's clients send it for the URL sc://HOST/;hearth-server=JOB.
+const serverHeader = "Hearth-Server"
+
 // pollInterval is how often a waiting call checks the local replica.
 const pollInterval = 100 * time.Millisecond
 
@@ -31,8 +34,11 @@ type Cluster interface {
 	// Authenticate returns the caller of a request without reading its body. The caller has no User unless
 	// it has a Token.
 	Authenticate(r *http.Request) (Caller, error)
-	// Current returns the driver of the caller's server, or "" if there is none or it is being killed.
+	// Current returns the driver of the caller's server, or "" if there is none or it is being killed. It never
+	// returns another user's driver, whatever Caller.Server is.
 	Current(c Caller) model.JobID
+	// StopReason says why Caller.Server has stopped. It returns "" unless that is a known server of the caller.
+	StopReason(c Caller) string
 	// Properties returns the caller's saved Spark properties, which must not be modified.
 	Properties(c Caller) map[string]string
 	// CatchUp waits until the local replica is as recent as the leader's.
@@ -55,9 +61,11 @@ type Caller struct {
 	Token model.Secret // empty if User is unverified
 	From  string       // the client's host
 	Share limit.User
+	// Server is the driver that the client names in serverHeader, or empty for the user's default server.
+	Server model.JobID
 }
 
-// Owner returns the key of the caller's model.UserServer.
+// Owner returns the caller's model.QualifiedName.
 func (c Caller) Owner() string { return model.QualifiedName(c.User, c.Token != "") }
 
 // Server is the state of a server's driver.
@@ -71,8 +79,6 @@ type Server struct {
 	// Attempt and Secret identify the running attempt.
 	Attempt model.ExecutorRef
 	Secret  model.Secret
-	// OtherHosts is set if the server's executors could run on another host.
-	OtherHosts bool
 	// Failure is the driver's reason if it was killed or has failed.
 	Failure string
 }
@@ -88,7 +94,7 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 		}
 		server, obstacle := p.cfg.Cluster.Server(id), ""
 		if server.Failure != "" {
-			if p.recentFailure(c) != id {
+			if c.Server == "" && p.recentFailure(c) != id {
 				failed := &failedStart{id, p.cfg.Cluster.Properties(c)}
 				p.failed.Store(c.Owner(), failed)
 				time.AfterFunc(restartDelay, func() { p.failed.CompareAndDelete(c.Owner(), failed) })
@@ -119,7 +125,7 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 }
 
 // follow returns the driver to wait for, given the one that the call has waited for so far, if any. It
-// replaces a server that has stopped because it was idle or had to move,
+// replaces a default server that has stopped because it was idle or had to move,
 // but not one that has just failed or was killed.
 func (p *Proxy) follow(call *http.Request, c Caller, previous model.JobID) (model.JobID, error) {
 	cluster := p.cfg.Cluster
@@ -132,10 +138,12 @@ func (p *Proxy) follow(call *http.Request, c Caller, previous model.JobID) (mode
 	switch id := cluster.Current(c); {
 	case id != "":
 		return id, nil
+	case c.Server != "":
+		return "", sessionEnded(c.Server, cluster.StopReason(c))
 	case previous != "" && cluster.Server(previous).Failure != "":
 		return previous, nil
 	case continuesSession(call): // such as a client that exits, or reattaches to a killed server
-		return "", errSessionEnded
+		return "", sessionEnded("", "")
 	}
 	if id := p.recentFailure(c); id != "" {
 		return id, nil

@@ -11,7 +11,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -118,7 +117,6 @@ func (p *Proxy) roundTrip(call *http.Request, s Server) (*http.Response, error) 
 		out.Body = &reusableBody{ReadCloser: call.Body}
 	}
 	out.Header.Set("Authorization", "Bearer "+serverToken(s.Secret))
-	out.Header.Set("Hearth-Other-Hosts", strconv.FormatBool(s.OtherHosts))
 	resp, err := p.transport.RoundTrip(out)
 	if err != nil && !errors.Is(err, errUnreachable) {
 		return nil, interrupted(out, err)

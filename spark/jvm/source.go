@@ -37,7 +37,9 @@ func (c Class) layout() (name string, sources []string) {
 	case EventLog:
 		return ".hearth-event-log.java", []string{"driver/HearthEventLog.java"}
 	case ConnectServer:
-		return ".hearth-connect.java", []string{"server/ConnectServer.java", "server/Relay.java"}
+		return ".hearth-connect.java", []string{
+			"server/ConnectServer.java", "server/CatalogWatch.java", "server/ProjectMirror.java", "server/Relay.java",
+		}
 	case HistoryUI:
 		return ".hearth-history.java", []string{"server/HistoryUI.java", "server/Relay.java"}
 	case ShuffleService:

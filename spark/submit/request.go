@@ -29,6 +29,9 @@ const (
 	KillGraceProperty = "spark.hearth.driver.killGrace"
 	// MaxRuntimeProperty is how long after its submission the driver fails, such as 90m.
 	MaxRuntimeProperty = "spark.hearth.driver.maxRuntime"
+	// ProjectProperty is the client's path of a Spark Connect server's project, so that each project gets a server and
+	// a working directory of its own. In /home/ann/shop/./notebooks, Spark's relative paths start in notebooks.
+	ProjectProperty = "spark.hearth.connect.project"
 	// RetriesProperty is how often a driver that fails runs again.
 	RetriesProperty = "spark.hearth.driver.retries"
 	// RetryDelayProperty is the pause before a driver that has failed is restarted, such as 2m.
@@ -217,7 +220,7 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		switch {
-		case !strings.HasPrefix(key, "spark.hearth."), slices.Contains(known, key):
+		case !strings.HasPrefix(key, "spark.hearth."), slices.Contains(known, key), key == ProjectProperty:
 		case strings.HasSuffix(key, ".schedule"):
 			return fmt.Errorf("%w: %.64q: a schedule is not a property, because it starts no driver now; "+
 				"use `hearth spark submit --schedule`", model.ErrInvalid, key)

@@ -48,13 +48,13 @@ type connectClient struct {
 }
 
 // call starts a call, and returns a function that waits for it and checks its status.
-func (cc connectClient) call(m *testcluster.Master, token string) func(codes.Code, string) {
+func (cc connectClient) call(m *testcluster.Master, token string, headers ...string) func(codes.Code, string) {
 	conn, err := grpc.NewClient("passthrough:///"+m.SparkConnectAddr(),
 		grpc.WithContextDialer(cc.c.Net.Host("client").Dial), grpc.WithTransportCredentials(cc.creds))
 	if err != nil {
 		cc.t.Fatal(err)
 	}
-	ctx, done := context.Background(), make(chan error, 1)
+	ctx, done := metadata.AppendToOutgoingContext(context.Background(), headers...), make(chan error, 1)
 	if token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
 	}
@@ -73,11 +73,10 @@ func (cc connectClient) call(m *testcluster.Master, token string) func(codes.Cod
 // awaitConnectServer waits until the first attempt of an anonymous client's server runs.
 func awaitConnectServer(c *testcluster.Cluster) (id model.JobID) {
 	c.Until("the server runs", 5*time.Second, func() error {
-		s, ok := c.View().UserServer(model.QualifiedName("spark-client", false))
-		if !ok {
+		id = c.View().ConnectServers(model.QualifiedName("spark-client", false)).Default()
+		if id == "" {
 			return model.ErrNotFound
 		}
-		id = s.Driver
 		if e, ok := c.View().Executor(id.Ref(1)); !ok || e.State != model.ExecutorRunning {
 			return fmt.Errorf("its attempt is %+v", e)
 		}

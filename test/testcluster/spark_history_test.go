@@ -93,7 +93,7 @@ func (r *historyRig) want(app model.JobID, status int, text string) {
 
 func (r *historyRig) server(app model.JobID) model.JobID {
 	r.t.Helper()
-	s, ok := r.c.View().UserServer(model.ServerKey(model.QualifiedName("ann", false), app))
+	s, ok := r.c.View().UserServer(model.HistoryServerKey(model.QualifiedName("ann", false), app))
 	if n := r.c.View().CountActiveDrivers(); !ok || n != 1 {
 		r.t.Fatalf("got %d drivers and the record %+v, want one server of Ann's", n, s)
 	}

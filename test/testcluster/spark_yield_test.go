@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -59,7 +60,7 @@ func (s *yieldingServer) handle(_ any, stream grpc.ServerStream) error {
 		return strings.Join(metadata.ValueFromIncomingContext(stream.Context(), name), "")
 	}
 	if header("hearth-heartbeat") == "" {
-		return status.Error(codes.Unavailable, "stopping")
+		return status.Error(codes.Unavailable, "reached "+string(s.id))
 	}
 	reason, _ := url.QueryUnescape(header("hearth-yield"))
 	if ids := header("hearth-yield-executors"); ids != "" {
@@ -82,7 +83,7 @@ func (s *yieldingServer) handle(_ any, stream grpc.ServerStream) error {
 		idle = 0
 	}
 	sessions := 0
-	if s.use == openSession {
+	if s.use == openSession || s.use == runsQuery {
 		sessions = 1
 	}
 	stream.SetTrailer(metadata.Pairs("hearth-idle", idle.String(), "hearth-sessions", strconv.Itoa(sessions), "hearth-yielded", s.yielded))
@@ -99,6 +100,17 @@ type yieldRig struct {
 // withYieldRig starts one server for each use. The first is idle longest, and belongs to the anonymous client.
 func withYieldRig(t *testing.T, uses []serverUse, test func(*testing.T, *yieldRig)) {
 	t.Helper()
+	withServersOf(t, []string{"spark-client", "ann", "bob"}, uses, test)
+}
+
+// withOwnServers is withYieldRig with servers that all belong to the anonymous client.
+func withOwnServers(t *testing.T, uses []serverUse, test func(*testing.T, *yieldRig)) {
+	t.Helper()
+	withServersOf(t, slices.Repeat([]string{"spark-client"}, len(uses)), uses, test)
+}
+
+func withServersOf(t *testing.T, users []string, uses []serverUse, test func(*testing.T, *yieldRig)) {
+	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		sparkCluster(t, c, withConnect, func(cfg *masterd.Config) {
 			servers := &cfg.Spark.Connect.Servers
@@ -106,12 +118,19 @@ func withYieldRig(t *testing.T, uses []serverUse, test func(*testing.T, *yieldRi
 		})
 		r := &yieldRig{t: t, c: c}
 		r.set("policy=fair")
+		if len(users) > 1 && users[0] == users[1] {
+			r.set("driver_headroom=false") // which admits only two Spark jobs of one user to four cores
+		}
 		for i, use := range uses {
-			user, port := []string{"spark-client", "ann", "bob"}[i], strconv.Itoa(4001+i)
-			s := &yieldingServer{id: r.startServer(user), use: use, since: time.Now()}
+			host, port := []string{"spark-client", "ann", "bob"}[i], strconv.Itoa(4001+i)
+			id, err := r.startWith(users[i], strings.Repeat("x", i))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := &yieldingServer{id: id, use: use, since: time.Now()}
 			awaitDriver(c, s.id, driverstate.Running, 1, 5*time.Second)
 			env := map[string]string{model.SparkDriverVar: s.id.Ref(1).String(), model.SparkConnectPortVar: port}
-			s.spark = startSparkDriverOn(t, c, user, sparktest.App{Name: "server", Dynamic: true, Env: env}, c.Masters()...)
+			s.spark = startSparkDriverOn(t, c, host, sparktest.App{Name: "server", Dynamic: true, Env: env}, c.Masters()...)
 			defer s.spark.close()
 			s.app = s.spark.awaitApp(5 * time.Second)
 			defer serveOnWorker(t, c, s.id, port, s.handle).Stop()
@@ -137,6 +156,13 @@ func (r *yieldRig) startServer(user string) model.JobID {
 		r.t.Fatal(err)
 	}
 	return resp.Job
+}
+
+// startWith asks for the server that has one property, or none if value is empty.
+func (r *yieldRig) startWith(user, value string) (model.JobID, error) {
+	req := api.StartConnectServerRequest{Properties: map[string]string{"spark.a": value}, IgnoreSaved: true}
+	resp, err := r.c.ClientAs(user, "client").StartConnectServer(r.t.Context(), req)
+	return resp.Job, err
 }
 
 func (r *yieldRig) submit(cores int) model.JobID {
@@ -308,58 +334,83 @@ func TestSimSparkYield_ServerThatNeverStarted(t *testing.T) {
 	})
 }
 
-func TestSimSparkConnect_ReplacesOnlyAServerWithoutSessions(t *testing.T) {
-	withYieldRig(t, []serverUse{noSession}, func(t *testing.T, r *yieldRig) {
-		server, user := r.servers[0], r.c.ClientAs("spark-client", "client")
-		// The use changes after the last heartbeat, so the leader's latest report is wrong.
-		start := func(use serverUse, python string) (model.JobID, error) {
-			server.mu.Lock()
-			server.use = use
-			server.mu.Unlock()
-			resp, err := user.StartConnectServer(t.Context(), api.StartConnectServerRequest{Properties: map[string]string{model.SparkPythonProperty: python}})
-			return resp.Job, err
-		}
-		want := "your Spark Connect server " + string(server.id) + " has 1 open session, and differs in: Python version"
-		if _, err := start(openSession, "3.12"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), want) {
-			t.Errorf("with a session: got %v, want a conflict with %q", err, want)
-		}
-		if id, err := start(openSession, ""); err != nil || id != server.id {
-			t.Errorf("with the same properties: got %s, error %v, want %s", id, err, server.id)
-		}
-		var ids [2]model.JobID
-		var notebooks sync.WaitGroup
-		for i := range ids {
-			notebooks.Go(func() { ids[i], _ = start(noSession, "3.12") })
-		}
-		notebooks.Wait()
-		if ids[0] != ids[1] || ids[0] == "" || ids[0] == server.id {
-			t.Errorf("without a session: two notebooks got %q, want one new server", ids)
-		}
-	})
+func TestSimSparkConnect_IdleServerMakesRoomForAFourth(t *testing.T) {
+	for name, tc := range map[string]struct {
+		uses []serverUse
+		want int
+	}{
+		"without a session first": {[]serverUse{openSession, runsQuery, noSession}, 2},
+		"then the longest idle":   {[]serverUse{runsQuery, openSession, openSession}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOwnServers(t, tc.uses, func(t *testing.T, r *yieldRig) {
+				var ids [2]model.JobID
+				var notebooks sync.WaitGroup
+				for i := range ids {
+					notebooks.Go(func() { ids[i], _ = r.startWith("spark-client", "fourth") })
+				}
+				notebooks.Wait()
+				if ids[0] != ids[1] || ids[0] == "" {
+					t.Fatalf("two notebooks got %q, want one new server", ids)
+				}
+				time.Sleep(time.Second)
+				for i, s := range r.servers {
+					wantStatus := connectClient{t, r.c, insecure.NewCredentials()}.call(r.c.Masters()[0], "", "hearth-server", string(s.id))
+					if i == tc.want {
+						wantStatus(codes.FailedPrecondition, "it was idle, and made room for "+string(ids[0]))
+					} else {
+						wantStatus(codes.Unavailable, "reached "+string(s.id))
+					}
+				}
+			})
+		})
+	}
 }
 
-func TestSimSparkConnect_TheCallersOwnSessionIsNotInTheWay(t *testing.T) {
-	withYieldRig(t, []serverUse{openSession}, func(t *testing.T, r *yieldRig) {
-		req := api.StartConnectServerRequest{Properties: map[string]string{"spark.a": "new"}, OwnSessions: 1}
-		resp, err := r.c.ClientAs("spark-client", "client").StartConnectServer(t.Context(), req)
-		if err != nil || resp.Job == r.servers[0].id {
-			t.Errorf("got %s, %v; want a new server", resp.Job, err)
+func TestSimSparkConnect_BusyServersMakeNoRoom(t *testing.T) {
+	withOwnServers(t, []serverUse{noSession, runsQuery, runsQuery}, func(t *testing.T, r *yieldRig) {
+		server := r.servers[0]
+		server.mu.Lock()
+		server.use = runsQuery // after the last heartbeat, so the leader's latest report is wrong
+		server.mu.Unlock()
+		want := "all busy with a query or a stream (" + string(server.id)
+		if _, err := r.startWith("spark-client", "fourth"); !errors.Is(err, model.ErrConflict) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want a conflict with %q", err, want)
 		}
+		if id, err := r.startWith("spark-client", "x"); err != nil || id != r.servers[1].id {
+			t.Errorf("with the same properties: got %s, error %v, want %s", id, err, r.servers[1].id)
+		}
+		connectClient{t, r.c, insecure.NewCredentials()}.call(r.c.Masters()[0], "")(codes.Unavailable, "reached "+string(server.id))
 	})
 }
 
 func TestSimSparkConnect_KeepsAServerThatStartsForAnotherNotebook(t *testing.T) {
-	withYieldRig(t, []serverUse{noSession}, func(t *testing.T, r *yieldRig) {
-		start := func(value string) (model.JobID, error) {
-			req := api.StartConnectServerRequest{Properties: map[string]string{"spark.a": value}}
-			resp, err := r.c.ClientAs("spark-client", "client").StartConnectServer(t.Context(), req)
-			return resp.Job, err
+	withOwnServers(t, []serverUse{openSession, runsQuery}, func(t *testing.T, r *yieldRig) {
+		for _, value := range []string{"third", "fourth"} {
+			if _, err := r.startWith("spark-client", value); err != nil {
+				t.Fatal(err)
+			}
 		}
-		id, _ := start("first")
-		r.c.Running(id, 1, time.Minute)
-		if _, err := start("second"); !errors.Is(err, model.ErrConflict) {
-			t.Errorf("got %v, want a conflict", err)
+		awaitDriver(r.c, r.servers[0].id, driverstate.Killed, 1, 3*time.Second)
+	})
+}
+
+func TestSimSparkConnect_ClientCannotNameAnotherUsersServer(t *testing.T) {
+	withYieldRig(t, []serverUse{noSession, noSession}, func(t *testing.T, r *yieldRig) {
+		cc := connectClient{t, r.c, insecure.NewCredentials()}
+		for _, id := range []model.JobID{r.servers[1].id, r.servers[1].app, r.servers[0].app, "driver-", "nonsense"} {
+			cc.call(r.c.Masters()[0], "", "hearth-server", string(id))(codes.FailedPrecondition, "hearth job list --all")
 		}
+	})
+}
+
+func TestSimSparkYield_ToTheOwnersNewServerWithoutPreemption(t *testing.T) {
+	withYieldRig(t, []serverUse{noSession, noSession}, func(_ *testing.T, r *yieldRig) {
+		r.set("policy=fifo")
+		r.set("max_drivers=2")
+		id, _ := r.startWith("ann", "other")
+		awaitDriver(r.c, id, driverstate.Running, 1, 15*time.Second)
+		r.wantYielded(id, 1)
 	})
 }
 

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -46,7 +47,18 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect restart --driver-memory 100m", cmdutil.ExitUsage, "at least 450m")
 		wantServer(2048, "spark.b=2", "spark.driver.memory=2g")
 		s.want("spark connect start -c spark.b=3", cmdutil.ExitOK)
-		wantServer(2048, "spark.b=3", "spark.driver.memory=2g")
+		s.want("spark connect start --ignore-saved", cmdutil.ExitOK)
+		var got []string
+		for _, server := range runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers {
+			got = append(got, fmt.Sprint(server.Default, server.Properties))
+		}
+		slices.Sort(got)
+		if want := []string{"false []", "false [spark.b=3]", "true [spark.b=2 spark.driver.memory=2g]"}; !slices.Equal(got, want) {
+			t.Errorf("got the servers %q, want %q", got, want)
+		}
+		s.want("spark connect stop", cmdutil.ExitOK, ", driver-")
+		s.want("spark connect start", cmdutil.ExitOK)
+		wantServer(2048, "spark.b=2", "spark.driver.memory=2g")
 		s.want("settings set spark.jars.packages=org:iceberg:1", cmdutil.ExitOK)
 		for _, step := range [][2]string{{"--packages=org:pg:1", "org:pg:1,org:iceberg:1"}, {"--packages=", ""}, {"--unset=spark.jars.packages", "org:iceberg:1"}} {
 			flag, want := step[0], step[1]

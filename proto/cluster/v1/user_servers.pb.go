@@ -23,18 +23,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Starts the caller's Spark Connect server, or returns the existing one.
+// Starts the caller's Spark Connect server, or returns the one that has the same properties.
 type StartConnectServerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Replaces an existing server. Other properties replace only an unused one.
+	// Replaces an existing server, and saves the properties.
 	Restart         bool `protobuf:"varint,1,opt,name=restart,proto3" json:"restart,omitempty"`
 	ResetProperties bool `protobuf:"varint,2,opt,name=reset_properties,json=resetProperties,proto3" json:"reset_properties,omitempty"`
-	// Spark properties to save, up to 16 KiB in all. An empty value removes one, and clears a default list too.
+	// Spark properties, up to 16 KiB in all. An empty value removes one, and clears a default list too.
 	Properties map[string]string `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Names of saved properties to remove first.
 	Unset []string `protobuf:"bytes,4,rep,name=unset,proto3" json:"unset,omitempty"`
-	// The number of open sessions with which a server still counts as unused.
-	OwnSessions   int32 `protobuf:"varint,5,opt,name=own_sessions,json=ownSessions,proto3" json:"own_sessions,omitempty"`
+	// Neither uses nor changes the saved properties.
+	IgnoreSaved   bool `protobuf:"varint,6,opt,name=ignore_saved,json=ignoreSaved,proto3" json:"ignore_saved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -97,11 +97,11 @@ func (x *StartConnectServerRequest) GetUnset() []string {
 	return nil
 }
 
-func (x *StartConnectServerRequest) GetOwnSessions() int32 {
+func (x *StartConnectServerRequest) GetIgnoreSaved() bool {
 	if x != nil {
-		return x.OwnSessions
+		return x.IgnoreSaved
 	}
-	return 0
+	return false
 }
 
 type ConnectServersView struct {
@@ -182,8 +182,10 @@ type ConnectServerView struct {
 	Queue       string `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
 	SubmittedAt string `protobuf:"bytes,6,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	// Redacted NAME=VALUE, for the owner and operators.
-	Properties    []string  `protobuf:"bytes,7,rep,name=properties,proto3" json:"properties,omitempty"`
-	Wait          *WaitView `protobuf:"bytes,8,opt,name=wait,proto3" json:"wait,omitempty"`
+	Properties []string  `protobuf:"bytes,7,rep,name=properties,proto3" json:"properties,omitempty"`
+	Wait       *WaitView `protobuf:"bytes,8,opt,name=wait,proto3" json:"wait,omitempty"`
+	// A plain sc:// URL reaches this server.
+	Default       bool `protobuf:"varint,9,opt,name=default,proto3" json:"default,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -272,6 +274,13 @@ func (x *ConnectServerView) GetWait() *WaitView {
 		return x.Wait
 	}
 	return nil
+}
+
+func (x *ConnectServerView) GetDefault() bool {
+	if x != nil {
+		return x.Default
+	}
+	return false
 }
 
 type StartHistoryServerRequest struct {
@@ -390,7 +399,7 @@ const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"properties\x18\x03 \x03(\v2<.hearth.cluster.v1.StartConnectServerRequest.PropertiesEntryR\n" +
 	"properties\x12\x14\n" +
 	"\x05unset\x18\x04 \x03(\tR\x05unset\x12!\n" +
-	"\fown_sessions\x18\x05 \x01(\x05R\vownSessions\x1a=\n" +
+	"\fignore_saved\x18\x06 \x01(\bR\vignoreSaved\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
@@ -398,7 +407,7 @@ const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
 	"\aservers\x18\x03 \x03(\v2$.hearth.cluster.v1.ConnectServerViewR\aservers\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xeb\x01\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x85\x02\n" +
 	"\x11ConnectServerView\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x10\n" +
@@ -409,7 +418,8 @@ const file_cluster_v1_user_servers_proto_rawDesc = "" +
 	"\n" +
 	"properties\x18\a \x03(\tR\n" +
 	"properties\x12/\n" +
-	"\x04wait\x18\b \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\"E\n" +
+	"\x04wait\x18\b \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x12\x18\n" +
+	"\adefault\x18\t \x01(\bR\adefault\"E\n" +
 	"\x19StartHistoryServerRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06viewer\x18\x02 \x01(\tR\x06viewer\"m\n" +

@@ -3349,13 +3349,15 @@ func (x *PlacementResult) GetExecutor() int32 {
 	return 0
 }
 
-// Submits a driver as the caller's Spark Connect server, unless the caller has one.
+// Submits a driver as the caller's Spark Connect server, unless the caller has one with these properties.
 type StartUserServer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Restart       bool                   `protobuf:"varint,2,opt,name=restart,proto3" json:"restart,omitempty"`                      // kills and replaces an existing server
-	Properties    []*Label               `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty"`                 // the caller's own, to be saved
-	HistoryOf     string                 `protobuf:"bytes,12,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // starts this application's History Server instead, as its owner
+	Restart       bool                   `protobuf:"varint,2,opt,name=restart,proto3" json:"restart,omitempty"`                             // replaces that server and the default server, and saves the properties
+	Properties    []*Label               `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty"`                        // the caller's own
+	HistoryOf     string                 `protobuf:"bytes,12,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"`        // starts this application's History Server instead, as its owner
+	IgnoreSaved   bool                   `protobuf:"varint,13,opt,name=ignore_saved,json=ignoreSaved,proto3" json:"ignore_saved,omitempty"` // a restart leaves the default server and the saved properties alone
+	Evict         string                 `protobuf:"bytes,14,opt,name=evict,proto3" json:"evict,omitempty"`                                 // an idle server of the caller, which is killed if the caller is at the limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3414,6 +3416,20 @@ func (x *StartUserServer) GetProperties() []*Label {
 func (x *StartUserServer) GetHistoryOf() string {
 	if x != nil {
 		return x.HistoryOf
+	}
+	return ""
+}
+
+func (x *StartUserServer) GetIgnoreSaved() bool {
+	if x != nil {
+		return x.IgnoreSaved
+	}
+	return false
+}
+
+func (x *StartUserServer) GetEvict() string {
+	if x != nil {
+		return x.Evict
 	}
 	return ""
 }
@@ -4145,7 +4161,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"placements\"K\n" +
 	"\x0fPlacementResult\x12\x1c\n" +
 	"\trejection\x18\x01 \x01(\tR\trejection\x12\x1a\n" +
-	"\bexecutor\x18\x03 \x01(\x05R\bexecutor\"\xb2\x01\n" +
+	"\bexecutor\x18\x03 \x01(\x05R\bexecutor\"\xeb\x01\n" +
 	"\x0fStartUserServer\x12-\n" +
 	"\x04spec\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\x04spec\x12\x18\n" +
 	"\arestart\x18\x02 \x01(\bR\arestart\x127\n" +
@@ -4153,7 +4169,9 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"properties\x18\x03 \x03(\v2\x17.hearth.replog.v1.LabelR\n" +
 	"properties\x12\x1d\n" +
 	"\n" +
-	"history_of\x18\f \x01(\tR\thistoryOf\"%\n" +
+	"history_of\x18\f \x01(\tR\thistoryOf\x12!\n" +
+	"\fignore_saved\x18\r \x01(\bR\vignoreSaved\x12\x14\n" +
+	"\x05evict\x18\x0e \x01(\tR\x05evict\"%\n" +
 	"\vKillDrivers\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xae\x01\n" +
 	"\vSetSchedule\x129\n" +

@@ -5409,7 +5409,7 @@ func (x *UsageRecord) GetUsedMemoryMibMs() int64 {
 	return 0
 }
 
-// One user's Spark Connect server and saved properties.
+// A Spark Connect server or a History Server.
 type UserServer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
@@ -5417,6 +5417,7 @@ type UserServer struct {
 	Driver        string                 `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"` // empty while there is none
 	Properties    []*Label               `protobuf:"bytes,4,rep,name=properties,proto3" json:"properties,omitempty"`
 	HistoryOf     string                 `protobuf:"bytes,13,opt,name=history_of,json=historyOf,proto3" json:"history_of,omitempty"` // set for a History Server
+	Saved         bool                   `protobuf:"varint,14,opt,name=saved,proto3" json:"saved,omitempty"`                         // the properties are those of the user's default server
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5484,6 +5485,13 @@ func (x *UserServer) GetHistoryOf() string {
 		return x.HistoryOf
 	}
 	return ""
+}
+
+func (x *UserServer) GetSaved() bool {
+	if x != nil {
+		return x.Saved
+	}
+	return false
 }
 
 // Where a terminated application's Spark event log is.
@@ -6827,7 +6835,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\x06 \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\a \x01(\x03R\x13measuredMemoryMibMs\x12\x15\n" +
 	"\x06cpu_ms\x18\b \x01(\x03R\x05cpuMs\x12+\n" +
-	"\x12used_memory_mib_ms\x18\t \x01(\x03R\x0fusedMemoryMibMs\"\xac\x01\n" +
+	"\x12used_memory_mib_ms\x18\t \x01(\x03R\x0fusedMemoryMibMs\"\xc2\x01\n" +
 	"\n" +
 	"UserServer\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
@@ -6837,7 +6845,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"properties\x18\x04 \x03(\v2\x17.hearth.replog.v1.LabelR\n" +
 	"properties\x12\x1d\n" +
 	"\n" +
-	"history_of\x18\r \x01(\tR\thistoryOf\"P\n" +
+	"history_of\x18\r \x01(\tR\thistoryOf\x12\x14\n" +
+	"\x05saved\x18\x0e \x01(\bR\x05saved\"P\n" +
 	"\bEventLog\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x18\n" +

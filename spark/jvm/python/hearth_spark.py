@@ -13,6 +13,8 @@ def connect(*, conf=None, **arguments):
     """Returns the job's own Spark session. The submission has already decided everything but conf."""
     from pyspark.sql import SparkSession
 
+    if isinstance(conf, (str, os.PathLike)):
+        arguments["properties-file"], conf = conf, None
     builder = SparkSession.builder
     for name, value in (conf or {}).items():
         if isinstance(value, (list, tuple)):
@@ -36,6 +38,7 @@ def _missing_flags(spark, arguments):
 
     applied = {
         "project": "#.hearth-project" in setting("spark.archives"),
+        "properties-file": False,  # nothing records where a property came from
         "requirements": "VIRTUAL_ENV" in os.environ,
         "python": sys.version.startswith(str(arguments.get("python"))),
         "queue": arguments.get("queue") == setting("spark.executorEnv.HEARTH_QUEUE"),

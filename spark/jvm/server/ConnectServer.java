@@ -1,25 +1,22 @@
-import java.io.File;
 import java.net.InetAddress;
-import java.net.URI;
 import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.util.Arrays;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.TimeUnit;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
 import org.apache.spark.ExecutorAllocationClient;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.java.JavaRDD;
 import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.sql.SparkSession;
-import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.connect.service.SessionHolderInfo;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
-import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.streaming.StreamingQuery;
 import org.codehaus.janino.SimpleCompiler;
 import org.sparkproject.connect.grpc.Context;
@@ -29,8 +26,6 @@ import org.sparkproject.connect.grpc.ServerCallHandler;
 import org.sparkproject.connect.grpc.ServerInterceptor;
 import org.sparkproject.connect.grpc.Status;
 import scala.jdk.javaapi.CollectionConverters;
-import scala.runtime.AbstractFunction1;
-import scala.runtime.BoxedUnit;
 
 /**
  * Runs Spark's own Connect server on loopback, relays the masters' connections to it, and exits
@@ -48,15 +43,13 @@ public class ConnectServer {
   private static final long KILL_WAIT_MS = 15000L;
 
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
+  private static final String PLUGINS = "spark.plugins.defaultList";
   private static final String REDACTION = "spark.redaction.regex";
 
   static volatile String token;
   static volatile SparkContext context;
   private static volatile SparkSession spark;
   private static volatile long startDeadlineNanos;
-
-  /** Whether executors could run on another host, according to the latest call from a master. */
-  static volatile boolean otherHosts;
 
   // Guarded by the class.
   private static int calls;
@@ -96,22 +89,23 @@ public class ConnectServer {
       conf.set(REDACTION, conf.get(REDACTION) + "|connect.authenticate.token");
     }
     redactRequests(conf);
+    conf.set(PLUGINS, "HearthSessions," + conf.get(PLUGINS, ""));
+    // The cache would keep each version of a project until the executor exits.
+    conf.setIfMissing("spark.files.useFetchCache", "false");
     // The last one runs first, so the others see no heartbeats.
     conf.set(
         INTERCEPTORS,
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
     context = createContext(conf);
     spark = SparkSession.builder().sparkContext(context).config(conf).getOrCreate();
-    ((org.apache.spark.sql.classic.SparkSession) spark)
-        .extensions()
-        .injectCheckRule(
-            new AbstractFunction1() {
-              public Object apply(Object session) {
-                return new LocalWriteCheck((SparkSession) session);
-              }
-            });
     // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
     spark.sessionState();
+    CatalogWatch.install(spark);
+    String[] project = conf.get("spark.hearth.connect.project", "").split("/\\./");
+    if (project.length > 1) { // as on the laptop, relative paths start beside the notebook
+      Path directory = new Path(new File(project[1]).getAbsolutePath());
+      FileSystem.getLocal(context.hadoopConfiguration()).setWorkingDirectory(directory);
+    }
     // Where Spark finds Calls.
     Thread.currentThread().setContextClassLoader(ConnectServer.class.getClassLoader());
     SparkConnectService.start(context);
@@ -139,7 +133,7 @@ public class ConnectServer {
 
   /** Reports whether the constructor of a SparkContext would run code that may use Spark SQL. */
   private static boolean hasThirdPartyCode(SparkConf conf) {
-    for (String plugin : conf.get("spark.plugins.defaultList", "").split(",")) {
+    for (String plugin : conf.get(PLUGINS, "").split(",")) {
       if (!plugin.isEmpty() && !plugin.startsWith("Hearth")) {
         return true;
       }
@@ -197,6 +191,19 @@ public class ConnectServer {
         // Counts as an access.
         sessions.getIsolatedSessionIfPresent(((SessionHolderInfo) session).key());
       }
+    }
+  }
+
+  /** Brings the working directory up to date with the project of a session, if one is named. */
+  static void useProject(String session) throws java.io.IOException {
+    if (session.isEmpty() || !ProjectMirror.update(session)) {
+      return;
+    }
+    // Cached data outlives its session, and may come from a file that has changed.
+    if (countSessions() > 1) {
+      spark.catalog().refreshByPath(System.getProperty("user.dir"));
+    } else {
+      spark.catalog().clearCache();
     }
   }
 
@@ -400,10 +407,6 @@ public class ConnectServer {
           header(headers, "authorization").getBytes())) {
         return end(call, Status.UNAUTHENTICATED.withDescription("connect through a Hearth master"));
       }
-      String otherHosts = header(headers, "hearth-other-hosts");
-      if (!otherHosts.isEmpty()) { // foreachBatch functions call directly
-        ConnectServer.otherHosts = Boolean.parseBoolean(otherHosts);
-      }
       if (!header(headers, "hearth-heartbeat").isEmpty()) {
         ConnectServer.pollQueries();
         handleNotice(headers);
@@ -419,6 +422,12 @@ public class ConnectServer {
             call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));
       }
       Context.current().addListener(this, ForkJoinPool.commonPool());
+      try {
+        ConnectServer.useProject(header(headers, "hearth-project"));
+      } catch (Exception e) {
+        String reason = "cannot copy the project to the server's directory: " + e;
+        return end(call, Status.FAILED_PRECONDITION.withDescription(reason));
+      }
       return next.startCall(call, headers);
     }
 
@@ -463,53 +472,6 @@ public class ConnectServer {
     static ServerCall.Listener end(ServerCall call, Status status) {
       call.close(status, new Metadata());
       return new ServerCall.Listener() {};
-    }
-  }
-
-  /**
-   * Rejects a plan that writes to the server's working directory, which holds Spark's default
-   * warehouse. An executor on another host would fail to create that directory, or leave its rows
-   * there.
-   */
-  static class LocalWriteCheck extends AbstractFunction1 {
-    final SparkSession session;
-
-    LocalWriteCheck(SparkSession session) {
-      this.session = session;
-    }
-
-    public Object apply(Object plan) {
-      URI target = ConnectServer.otherHosts ? targetOf((LogicalPlan) plan) : null;
-      if (target != null
-          && "file".equals(target.getScheme())
-          && target.getPath().startsWith(new File("").getAbsolutePath() + "/")) {
-        throw new UnsupportedOperationException(
-            "hearth: executors on other hosts cannot write to "
-                + target
-                + ", in the directory of your Spark Connect server. Use storage that all workers"
-                + " share: for tables, run `hearth spark connect restart -c"
-                + " spark.sql.warehouse.dir=URL`, or have an operator set that property with"
-                + " `hearth settings set`");
-      }
-      return BoxedUnit.UNIT;
-    }
-
-    /** Returns where a plan writes files or creates a managed table, or null. */
-    URI targetOf(LogicalPlan plan) {
-      if (plan instanceof InsertIntoHadoopFsRelationCommand) {
-        return ((InsertIntoHadoopFsRelationCommand) plan).outputPath().toUri();
-      }
-      // Several commands create tables, and Hive's may not be on the class path.
-      Object first =
-          plan.nodeName().startsWith("Create") ? ((scala.Product) plan).productElement(0) : null;
-      if (first instanceof CatalogTable
-          && ((CatalogTable) first).tableType().name().equals("MANAGED")) {
-        return session
-            .sessionState()
-            .catalog()
-            .defaultTablePath(((CatalogTable) first).identifier());
-      }
-      return null;
     }
   }
 }

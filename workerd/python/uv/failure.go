@@ -96,7 +96,7 @@ func (c Command) LockFailure(stderr string, p *model.Python) string {
 	}
 	remedy := "submit the job or schedule again (a rerun keeps the lock)"
 	if p.Connect {
-		remedy = "run `hearth spark connect restart`"
+		remedy = "run `hearth spark connect restart`, or pass restart=True to connect()"
 	}
 	return fmt.Sprintf("%s %.100s, which Hearth locked at the first start; for a new lock, %s", lacks, locked, remedy)
 }

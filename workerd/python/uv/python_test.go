@@ -59,7 +59,7 @@ func TestLockFailure_NamesTheLockAndTheRemedy(t *testing.T) {
 		{model.Python{Requirements: "six>=1"}, dropped, "the index lacks six==1.16.0" + again},
 		{model.Python{Requirements: "requests==2.31.0"}, dropped, "the index lacks six==1.16.0" + again},
 		{model.Python{Requirements: "six", Connect: true}, dropped, "the index lacks six==1.16.0, which Hearth locked at the first start; " +
-			"for a new lock, run `hearth spark connect restart`"},
+			"for a new lock, run `hearth spark connect restart`, or pass restart=True to connect()"},
 		{model.Python{Requirements: "six"}, "error: Failed to download `six==1.16.0`: 404 Not Found", "the index lacks six==1.16.0" + again},
 		{model.Python{Requirements: "six"}, "error: No interpreter found for Python 3.11", "the worker lacks Python 3.11" + again},
 		{model.Python{Requirements: "six\ngit+https://h/r@main"}, "Git operation failed: `" + commit + "`", "cannot fetch commit " + commit + again},

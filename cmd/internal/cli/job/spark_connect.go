@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -14,15 +15,18 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/submit"
 )
 
 func newSparkConnect(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "connect",
-		Short: "Manage your Spark Connect server",
-		Long: `Manage your Spark Connect server. Your first request to a master's Spark Connect
-port starts it, and it stops when it is idle. It is an ordinary job, so
+		Short: "Manage your Spark Connect servers",
+		Long: `Manage your Spark Connect servers. You get one for each set of properties, up to
+three, and an idle one makes room for a fourth. A plain sc:// URL starts and reaches
+your default server. A server stops when it is idle. It is an ordinary job, so
 "hearth logs", "hearth why" and "hearth kill" accept its ID.`,
 		Args: cobra.NoArgs,
 	}
@@ -33,7 +37,7 @@ port starts it, and it stops when it is idle. It is an ordinary job, so
 func newConnectList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "List Spark Connect servers and their saved properties",
+		Short:   "List Spark Connect servers and their properties",
 		Example: "  hearth spark connect list -o json",
 		Args:    cobra.NoArgs,
 	}
@@ -50,14 +54,18 @@ func newConnectList(s cmdutil.Streams) *cobra.Command {
 				cmd.PrintErrln("hearth: no Spark Connect servers; start yours with `hearth spark connect start`")
 				return nil
 			}
-			t := cmdutil.NewTable(w, "USER", "JOB", "STATE", "QUEUE", "SUBMITTED", "REASON", "PROPERTIES").
-				OmitEmpty("REASON").Spare("SUBMITTED", "QUEUE").Shorten("REASON", "PROPERTIES")
+			t := cmdutil.NewTable(w, "USER", "JOB", "STATE", "DEFAULT", "QUEUE", "SUBMITTED", "REASON", "PROPERTIES").
+				OmitEmpty("REASON").Spare("SUBMITTED", "QUEUE", "DEFAULT").Shorten("REASON", "PROPERTIES")
 			for _, server := range v.Servers {
 				reason := ""
 				if server.Wait != nil {
 					reason = server.Wait.Summary
 				}
-				t.Row(server.User, server.Job, cmp.Or(string(server.State), "STOPPED"), server.Queue,
+				isDefault := "no"
+				if server.Default {
+					isDefault = "yes"
+				}
+				t.Row(server.User, server.Job, cmp.Or(string(server.State), "STOPPED"), isDefault, server.Queue,
 					cmdutil.Time(server.SubmittedAt), reason, strings.Join(server.Properties, " "))
 			}
 			return t.Flush()
@@ -70,12 +78,13 @@ func newConnectStart(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Start and warm up your Spark Connect server ahead of its first query",
-		Long: `Start your Spark Connect server, unless you have one. Until your first request, it
-warms itself and one executor up with small queries.
+		Long: `Start a Spark Connect server, unless you have one with the same properties. Until
+your first request, it warms itself and one executor up with small queries.
 
-The server uses your saved properties, which the flags change as they do for
-"hearth spark connect restart". A server with other properties is replaced, unless a
-notebook has a session on it. Then nothing changes, and the exit code is 5.`,
+Without properties, this is your default server. Otherwise the server has only the
+properties that you pass, as with hearth_spark.connect(), and nothing is saved. Other
+clients reach it at sc://HOST/;hearth-server=JOB. If you have three servers and all
+are busy, the exit code is 5.`,
 		Example: "  hearth spark connect start\n" +
 			"  hearth spark connect start --wait --requirements requirements.txt",
 	}
@@ -93,10 +102,9 @@ func warnIfCannotStart(ctx context.Context, s cmdutil.Streams, c *cmdutil.Sessio
 func newConnectStop(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop",
-		Short: "Stop your Spark Connect server",
-		Long: `Stop your Spark Connect server, with its sessions and queries. Your next request
-starts a new one with the same properties. An operator stops another user's
-server with "hearth kill JOB".`,
+		Short: "Stop your Spark Connect servers",
+		Long: `Stop all your Spark Connect servers, with their sessions and queries. Your saved
+properties remain. "hearth kill JOB" stops a single server.`,
 		Example: "  hearth spark connect stop",
 		Args:    cobra.NoArgs,
 	}
@@ -106,15 +114,20 @@ server with "hearth kill JOB".`,
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
-		isOwnAndStarted := func(server api.ConnectServerView) bool { return server.Own && server.Job != "" }
-		i := slices.IndexFunc(v.Servers, isOwnAndStarted)
-		if i < 0 {
+		var stopped []string
+		for _, server := range v.Servers {
+			if !server.Own || server.Job == "" {
+				continue
+			}
+			if err := c.KillJob(ctx, server.Job, ""); err != nil && !errors.Is(err, model.ErrEnded) {
+				return nil, nil, err
+			}
+			stopped = append(stopped, string(server.Job))
+		}
+		if len(stopped) == 0 {
 			return cmdutil.Done("you have no running Spark Connect server")
 		}
-		if err := c.KillJob(ctx, v.Servers[i].Job, ""); err != nil {
-			return nil, nil, err
-		}
-		return cmdutil.Done("stopping %s", v.Servers[i].Job)
+		return cmdutil.Done("stopping %s", strings.Join(stopped, ", "))
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }
@@ -122,11 +135,12 @@ server with "hearth kill JOB".`,
 func newConnectRestart(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart",
-		Short: "Start or replace your Spark Connect server, optionally with other properties",
-		Long: `Start a new Spark Connect server for yourself, and stop the previous one with its
+		Short: "Replace your default Spark Connect server, optionally with other properties",
+		Long: `Start a new default Spark Connect server, and stop the previous one with its
 sessions and queries. Without --wait, your next request waits for the new server.
 
-The masters save your properties and use them for all your later servers. They
+The masters save your properties for every client with a plain sc:// URL, but
+hearth_spark.connect() uses only its own arguments. Your properties
 override the operator's defaults, and lists such as --packages add to them. An
 empty value, as in -c spark.jars=, removes a saved property, and clears a default
 list too. Paths in properties refer to the workers.`,
@@ -162,12 +176,15 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	}
 	fs := cmd.Flags()
 	fs.VarP(confValue{list: &conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
-	fs.StringArrayVar(&secrets, "secret", nil, sparkSecretUsage+`; replaces the saved list, and "" clears it`)
+	fs.StringArrayVar(&secrets, "secret", nil, sparkSecretUsage+`; replaces any earlier list, and "" clears it`)
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
-	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
-	fs.StringArrayVar(&req.Unset, "unset", nil, "remove this saved `PROPERTY`, so its default applies (repeatable)")
-	fs.Int32Var(&req.OwnSessions, "own-sessions", 0, "number of open sessions that the caller is willing to lose")
-	fs.Lookup("own-sessions").Hidden = true // only the Python package has a session of its own
+	fs.BoolVar(&req.IgnoreSaved, "ignore-saved", false, "neither use nor change the saved properties, like connect()")
+	if req.Restart {
+		fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
+		fs.StringArrayVar(&req.Unset, "unset", nil, "remove this saved `PROPERTY`, so its default applies (repeatable)")
+	}
+	archive := fs.String("project-archive", "", "write the packed project to this file")
+	fs.Lookup("project-archive").Hidden = true // the Python package adds the file to its session
 	var python pythonFlags
 	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
 	shared := []string{
@@ -185,17 +202,23 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 			return nil, nil, err
 		}
 		maps.Copy(req.Properties, python.properties)
+		if err := addConnectProject(cmd, req.Properties, &python, *archive); err != nil {
+			return nil, nil, err
+		}
+		if !req.Restart && len(req.Properties) > 0 {
+			req.IgnoreSaved = true
+		}
 		resp, err := c.StartConnectServer(ctx, req)
 		if errors.Is(err, model.ErrConflict) {
-			if !fs.Changed("own-sessions") { // the Python package has its own advice
-				err = fmt.Errorf("%w; `hearth spark connect restart` replaces the server and ends its sessions", err)
-			}
 			return nil, nil, &cmdutil.ExitError{Code: cmdutil.ExitInUse, Err: err}
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 		printSizing(cmd, resp.Sizing)
+		if !req.IgnoreSaved && len(req.Properties) > 0 {
+			cmd.PrintErrln("hearth: saved for sc:// URLs; hearth_spark.connect() uses only its own arguments")
+		}
 		v := ConnectStartedView{Version: api.ViewVersion, Job: resp.Job}
 		v.Done = "your Spark Connect server is " + string(resp.Job)
 		if !*wait {
@@ -212,18 +235,53 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		if !fs.Changed("timeout") {
 			ctx = cmd.Context()
 		}
-		return v, v.print, awaitConnectServer(ctx, s.Err, c, string(resp.Job))
+		advice := ""
+		if !req.IgnoreSaved {
+			advice = savedAdvice
+		}
+		return v, v.print, awaitConnectServer(ctx, s.Err, c, string(resp.Job), advice)
 	}
 	pythonCommand(s, cmd, &python, call)
 	groupConnectFlags(cmd)
 	return cmd
 }
 
+// addConnectProject gives a project, if there is one, a server of its own. It copies the project's files to archive,
+// because they belong to a session and not to the server.
+func addConnectProject(cmd *cobra.Command, properties map[string]string, python *pythonFlags, archive string) error {
+	if python.archive == "" {
+		return nil
+	}
+	rules := python.contents.Rules
+	properties[submit.ProjectProperty] = rules.Dir()
+	if current, ok := rules.Find("."); ok && current != "." {
+		properties[submit.ProjectProperty] += "/./" + current
+	}
+	if archive == "" {
+		warnf(cmd, "the server gets only the project's dependencies; hearth_spark.connect(project=...) sends its files")
+		return nil
+	}
+	packed, err := os.Open(python.archive)
+	if err != nil {
+		return err
+	}
+	defer packed.Close()
+	return atomicfile.Stream(archive, 0o600, func(w io.Writer) error {
+		_, err := io.Copy(w, packed)
+		return err
+	})
+}
+
 // groupConnectFlags arranges the help of `hearth spark connect start` and `restart`.
 func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
-	cmdutil.GroupFlags(cmd, "Property flags", "conf", "properties-file", "secret", "unset", "reset")
-	cmdutil.GroupFlags(cmd, "Dependency flags", "requirements", "python", "packages", "spark-version")
+	properties := []string{"conf", "properties-file", "secret", "ignore-saved"}
+	if cmd.Name() == "restart" {
+		properties = append(properties, "unset", "reset")
+	}
+	cmdutil.GroupFlags(cmd, "Property flags", properties...)
+	cmdutil.GroupFlags(cmd, "Dependency flags", "project", "include", "requirements", "python",
+		"packages", "spark-version")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags", "wait", "output")
 }

@@ -69,10 +69,12 @@ func describeConnection(
 // seriesLabel matches the worker label of a Spark series or release, and captures the series.
 var seriesLabel = regexp.MustCompile(`^` + regexp.QuoteMeta(model.SparkLabelPrefix) + `(\d+\.\d+)`)
 
+const savedAdvice = "\nyour properties stay saved until you change them, or run `hearth spark connect restart --reset`"
+
 // awaitConnectServer blocks until a server has registered its application, and that has an executor or wants none.
-// It reports each new reason for the wait on w, and fails if the server has ended or can never start.
-func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id string) error {
-	const advice = "your properties stay saved until you change them, or run `hearth spark connect restart --reset`"
+// It reports each new reason for the wait on w, and fails if the server has ended or can never start. Those
+// errors end with advice.
+func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id, advice string) error {
 	reported := map[string]bool{}
 	for {
 		job, why, err := jobAndWhy(ctx, c, id)
@@ -80,7 +82,7 @@ func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id
 			return err
 		}
 		if job.Terminal {
-			return fmt.Errorf("your Spark Connect server %s has stopped: %s (see `hearth logs %[1]s`)\n%[3]s",
+			return fmt.Errorf("your Spark Connect server %s has stopped: %s (see `hearth logs %[1]s`)%[3]s",
 				id, cmp.Or(job.Reason, string(job.State)), advice)
 		}
 		registered := len(job.Apps) > 0
@@ -89,7 +91,7 @@ func awaitConnectServer(ctx context.Context, w io.Writer, c *cmdutil.Session, id
 			return nil
 		}
 		if i := slices.IndexFunc(why.Reasons, func(r api.WhyReason) bool { return r.Never }); i >= 0 {
-			return fmt.Errorf("your Spark Connect server %s cannot start: %s\n%s", id, why.Reasons[i].Text, advice)
+			return fmt.Errorf("your Spark Connect server %s cannot start: %s%s", id, why.Reasons[i].Text, advice)
 		}
 		if kind, text := connectProgress(job, why); !reported[kind] {
 			reported[kind] = true

@@ -108,7 +108,7 @@ func readSaved(ctx context.Context, c *cmdutil.Session, u *userState) error {
 		return err
 	}
 	u.properties = slices.ContainsFunc(connect.Servers, func(s api.ConnectServerView) bool {
-		return s.User == u.name && len(s.Properties) > 0
+		return s.User == u.name && s.Default && len(s.Properties) > 0
 	})
 	return nil
 }
