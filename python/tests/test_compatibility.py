@@ -39,5 +39,5 @@ def test_a_signature_only_gains_optional_keywords(released):
 
 def test_attributes_and_errors_remain(cluster):
     assert hearth_spark.Job("driver-20261130061500-0003").id == "driver-20261130061500-0003"
-    for error in [hearth_spark.JobFailedError, hearth_spark.JobNotFoundError, hearth_spark.ServerInUseError]:
+    for error in [hearth_spark.JobFailedError, hearth_spark.JobNotFoundError]:
         assert issubclass(error, hearth_spark.HearthError)

@@ -1,4 +1,5 @@
 import os
+import shutil
 import sys
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -7,7 +8,9 @@ import pytest
 
 import hearth_spark
 from hearth_spark import _cli
-from hearth_spark._connect import IMPORT_TIME, check_client
+from hearth_spark._advice import remedy
+from hearth_spark._connect import check_client
+from hearth_spark._project import IMPORT_TIME, Project
 
 
 def test_a_server_that_cannot_start_raises_the_reason(cluster):
@@ -15,13 +18,43 @@ def test_a_server_that_cannot_start_raises_the_reason(cluster):
         hearth_spark.connect(conf={"spark.executorEnv.HEARTH_SPARK_VERSION": "4.1"})
 
 
-def test_an_empty_conf_removes_only_the_saved_conf(cluster, monkeypatch):
-    _cli.call("spark connect start", "--spark-version=4.1", "--conf=spark.a=1", "--queue=default")
-    start = Mock()  # without a version, a cluster that has no Spark refuses the server
-    monkeypatch.setattr("hearth_spark._connect._start_server", start)
-    monkeypatch.setattr("hearth_spark._connect._open", Mock())
-    hearth_spark.connect(conf={})
-    assert start.call_args_list[0].args[2] == ["--unset=spark.a", "--unset=spark.executorEnv.HEARTH_SPARK_VERSION"]
+def test_connect_neither_uses_nor_changes_the_saved_properties(cluster):
+    _cli.call("spark connect restart", "--spark-version=4.1")
+    with pytest.raises(hearth_spark.HearthError, match=r"no worker has Spark 4\.0 or later"):
+        hearth_spark.connect(restart=True)
+    servers = _cli.call("spark connect list")["servers"]
+    assert [s["properties"] for s in servers if s["default"]] == [["spark.executorEnv.HEARTH_SPARK_VERSION=4.1"]]
+
+
+def test_only_a_change_that_a_query_could_see_needs_a_new_session(monkeypatch, tmp_path):
+    directory = tmp_path / "shop"
+    (directory / "images").mkdir(parents=True)
+    monkeypatch.chdir(directory)
+
+    def pack(text, *names):
+        for name in names:
+            (directory / name).write_text(text)
+        return Project(directory, shutil.make_archive(tmp_path / "project", "zip", directory))
+
+    first = pack("1", "a.py", "gone.py", "in.csv", "logo.png", "report.ipynb")
+    assert first.differences(pack("2", "report.ipynb", "info.log", "plot.png")) == []
+    (directory / "gone.py").unlink()
+    assert (first.new_edits(), first.new_edits()) == (["gone.py"], [])
+    changed = ["images/new.png", "in.csv", "logo.png", "new.py"]
+    assert first.differences(pack("2", *changed)) == ["gone.py", *changed]
+
+
+def test_an_error_about_something_local_gets_its_remedy(monkeypatch, tmp_path):
+    (tmp_path / "helpers.py").touch()
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    module, file = "ModuleNotFoundError: No module named '%s'", "Path does not exist: file:/work/1/%s. SQLSTATE: 42K03"
+    assert 'connect(project=".")' in remedy(module % "helpers", None)
+    assert "requirements=" in remedy(module % "pytest", tmp_path)
+    assert "include=" in remedy(file % "helpers.py", tmp_path)
+    in_udf = "FileNotFoundError: [Errno 2] No such file or directory: 'helpers.py'"
+    assert f'top of the project: "{tmp_path.name}/helpers.py"' in remedy(in_udf, tmp_path.parent)
+    assert remedy(module % "nowhere", None) == remedy(file % "nowhere", None) == ""
 
 
 def test_a_missing_client_gets_the_pip_command():
@@ -38,7 +71,6 @@ def test_a_full_pyspark_of_another_series_is_not_overwritten_with_the_client(mon
 
 
 def test_an_edit_of_an_imported_module_gets_a_warning(cluster, monkeypatch, tmp_path, recwarn):
-    monkeypatch.setattr("hearth_spark._connect._start_server", Mock())
     monkeypatch.setattr("hearth_spark._connect._open", Mock())
     files = {"shop/edited.py": 1, "shop/unchanged.py": -1, "shop/.venv/site-packages/library.py": 1, "other.py": 1}
     for name, seconds_after_import in files.items():
@@ -48,8 +80,8 @@ def test_an_edit_of_an_imported_module_gets_a_warning(cluster, monkeypatch, tmp_
         os.utime(path, (0, IMPORT_TIME + seconds_after_import))
         monkeypatch.setitem(sys.modules, "shop." + path.stem, SimpleNamespace(__file__=str(path)))
     with pytest.warns(UserWarning, match=r"you have edited shop\.edited\. .*Restart the kernel"):
-        hearth_spark.connect(requirements=tmp_path / "shop")
+        hearth_spark.connect(project=tmp_path / "shop")
 
     monkeypatch.setitem(sys.modules, "IPython.extensions.autoreload", Mock())
-    hearth_spark.connect(requirements=tmp_path / "shop")
+    hearth_spark.connect(project=tmp_path / "shop")
     assert not recwarn

@@ -149,3 +149,15 @@ with _cli.started("logs", ["--follow", "{job.id}"], stdout=1, stderr=2):
     assert python.returncode < 0
     assert job.state() in ("WAITING", "RUNNING")
     job.kill()
+
+
+def test_download_fetches_what_wait_has_named(shell_job, tmp_path, monkeypatch, caplog):
+    monkeypatch.chdir(tmp_path)
+    job = shell_job("echo 1 >model; echo 2 >other")
+    job.wait()
+    assert "left 2 files: model, other" in caplog.text
+    assert [file.read_text() for file in job.download("model").iterdir()] == ["1\n"]
+    (tmp_path / "model").write_text("mine")
+    with pytest.raises(hearth_spark.HearthError, match="different local file"):
+        job.download(out=".")
+    assert (job.download(out=tmp_path, force=True) / "model").read_text() == "1\n"

@@ -95,6 +95,9 @@ python: build rig-tools install-spark ## --requirements, against a packed and a 
 dev: build venv-tools install-spark ## hearth dev and a notebook's first result, against a local SparkSession
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) $(SPARK_TEST) -run '^TestDev_Benchmark$$'
 
+edit: build venv-tools install-spark ## from an edit in a notebook's project to a UDF's result
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestEdit_Benchmark$$'
+
 project: build venv-tools install-spark ## a Python project after an edit, against the unchanged project
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestProject_Benchmark$$'
 

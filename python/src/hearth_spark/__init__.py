@@ -8,13 +8,13 @@ Example:
     ```python
     import hearth_spark
 
-    spark = hearth_spark.connect(requirements=".")
-    hearth_spark.submit("jobs/etl.py", args=["2026-12-31"], requirements=".").wait()
+    spark = hearth_spark.connect(project=".")
+    hearth_spark.submit("jobs/etl.py", args=["2026-12-31"], project=".").wait()
     ```
 """
 
 from ._connect import connect
-from ._errors import HearthError, JobFailedError, JobNotFoundError, ServerInUseError
+from ._errors import HearthError, JobFailedError, JobNotFoundError
 from ._job import Job, get_job, submit
 
 __all__ = [
@@ -22,7 +22,6 @@ __all__ = [
     "Job",
     "JobFailedError",
     "JobNotFoundError",
-    "ServerInUseError",
     "connect",
     "get_job",
     "submit",

@@ -62,7 +62,7 @@ def include_flags(include: Sequence[StrPath] | StrPath) -> list[str]:
 
 
 def secret_flags(secrets: Mapping[str, str] | None) -> list[str]:
-    """Turns secrets into flags. An empty mapping becomes the empty flag, which clears the default or saved list."""
+    """Turns secrets into flags. An empty mapping becomes the empty flag, which clears the default list."""
     return flags(secret="" if secrets == {} else secrets)
 
 

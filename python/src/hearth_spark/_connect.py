@@ -1,11 +1,13 @@
 from __future__ import annotations
 
-import inspect
+import functools
+import re
 import shlex
 import sys
-import time
-import warnings
-from collections.abc import Mapping
+import tempfile
+import threading
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from importlib import metadata, util
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,8 +15,9 @@ from typing import TYPE_CHECKING, Any
 from . import _cli
 from ._cli import StrPath
 from ._cluster import Cluster, choose, pin
-from ._errors import HearthError, ServerInUseError
+from ._errors import HearthError
 from ._log import log
+from ._project import Project, some, warn_about_imported_edits
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
@@ -23,42 +26,57 @@ if TYPE_CHECKING:
 
 OWN_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 
-ARGUMENT_PROPERTIES = {f"spark.executorEnv.HEARTH_{name}" for name in ("REQUIREMENTS", "PYTHON", "SECRETS", "QUEUE")}
+# A project that has none of these uses the workers' own Python and libraries.
+DEPENDENCY_FILES = ("pyproject.toml", "requirements.txt", "setup.py")
 
-# Python does not record when it imported a module. Notebooks import this package at about the same time.
-IMPORT_TIME = time.time()
 
-# This process's session. Without it, a notebook's earlier cell would look like another notebook.
-_current: Session | None = None
+@dataclass(frozen=True)
+class Request:
+    """The arguments of connect(). The flags are those of `hearth spark connect start`."""
+
+    cluster: Cluster
+    flags: tuple[str, ...]
+    project: Path | None
+    python: str | None
+
+
+_lock = threading.RLock()
+_current: Session | None = None  # this process's session
+# Whether the server of a request that names no Python version has another version than this process.
+_has_other_python: dict[Request, bool] = {}
 
 
 def connect(
     *,
+    project: StrPath | None = None,
+    include: Sequence[StrPath] | StrPath = (),
     requirements: StrPath | None = None,
     secrets: Mapping[str, str] | None = None,
-    conf: Mapping[str, object] | None = None,
+    conf: Mapping[str, object] | StrPath | None = None,
     queue: str | None = None,
     python: str | None = None,
     restart: bool = False,
     cluster: str | None = None,
 ) -> SparkSession:
-    """Returns a session on your Spark Connect server, and starts the server if necessary.
+    """Returns a session on a Spark Connect server of your own, and starts the server if necessary.
 
-    All your notebooks share one server. The cluster saves the settings that you pass, so an argument that you omit
-    keeps its last value, and an empty value removes it. If the settings or your project's code have changed, this
-    process's session ends and the server is replaced. Otherwise a second call returns the same session.
+    The server depends only on the arguments and the cluster's defaults, and your notebooks share it if they pass the
+    same ones. A second call returns the same session. If the project's files have changed, it returns a new session on
+    the same server instead. `SparkSession.builder.getOrCreate()` also returns the session from then on.
 
-    The session and its streaming queries end when Python exits. Do not call this from several threads concurrently.
+    A process has one session. That session and its streaming queries end when it is replaced, or when Python exits.
 
     Args:
-        requirements: A project's directory, a requirements file or a `pylock.toml`, for your UDFs.
+        project: A directory whose modules, files and dependencies your queries and UDFs use.
+        include: Files or directories of the project to send although they are large, or Git ignores them.
+        requirements: A requirements file or a `pylock.toml`, for your UDFs.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
-        conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`. They are added to the
-            saved ones. A value of `""` removes one property, and `{}` removes all.
+        conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`, or a file of them.
         queue: The queue to run in.
         python: The server's Python version. The default is that of this process, which UDFs need.
             Pass `""` to accept the workers' own version.
-        restart: Whether to replace the server in any case, which ends the sessions of your other notebooks.
+        restart: Whether to replace the server, for example because a secret or a default of the cluster has changed.
+            That ends the sessions that your other notebooks have on it.
         cluster: A name from `hearth cluster list`. It becomes the program's cluster, which later calls of `connect`,
             `submit` and `get_job` use too, as do child processes. Until then, that is the cluster that was current
             at the first call.
@@ -67,86 +85,96 @@ def connect(
         An ordinary Spark Connect session, which moves to another master if its master fails.
 
     Raises:
-        ServerInUseError: The server has other settings, and another notebook has a session on it.
-        HearthError: The server cannot start, or PySpark is missing or has another version than the server.
-            The message has the reason, or the `pip` command to run.
+        HearthError: The server cannot start, you already have three busy servers, or PySpark is missing or has
+            another version than the server. The message has the reason, or the `pip` command to run.
 
     Example:
         ```python
-        spark = hearth_spark.connect(requirements=".", conf={"spark.executor.memory": "8g"})
+        spark = hearth_spark.connect(project=".", conf={"spark.executor.memory": "8g"})
         spark.range(5).show()
         ```
     """
-    if requirements and python is None:
+    with_extras = directory = _absolute(project)
+    if directory and not directory.is_dir():  # as in ".[test]"
+        directory = _absolute(re.sub(r"\[[^/]*\]$", "", str(directory)))
+    has_dependencies = directory and any((directory / name).exists() for name in DEPENDENCY_FILES)
+    if python is None and (requirements or has_dependencies):
         python = OWN_PYTHON
     chosen = choose(cluster)
     if cluster is not None:
         pin(chosen)
-    flags = _cli.flags(requirements=requirements, python=python, conf=conf, queue=queue) + _cli.secret_flags(secrets)
-    if conf == {}:
-        flags += [f"--unset={name}" for name in _saved_conf(chosen)]
-    session = _open(chosen, _start_server(chosen, "restart" if restart else "start", flags))
-    # A server that is given a version loses the libraries of its hosts, so first see whether it needs one.
-    if python is None and session.has_other_python():
-        log.info("the server has another Python version; asking for %s", OWN_PYTHON)
-        session = _open(chosen, _start_server(chosen, "start", _cli.flags(python=OWN_PYTHON)))
-    if requirements:
-        _warn_about_edits(Path(requirements).expanduser().resolve())
-    return session.spark
+    flags = _cli.flags(project=with_extras, requirements=requirements and _absolute(requirements), queue=queue)
+    flags += _cli.flags(conf=conf) if isinstance(conf, Mapping) else _cli.flags(properties_file=_absolute(conf))
+    flags += _cli.secret_flags(secrets) + _cli.include_flags(include)
+    spark = _connect(Request(chosen, tuple(flags), directory, python), restart)
+    if directory:
+        warn_about_imported_edits(directory)
+    return spark
 
 
-def _warn_about_edits(project: Path) -> None:
-    """Warns if this process may build queries with older code of the project than the UDFs on the cluster have."""
-    if "IPython.extensions.autoreload" in sys.modules:
-        return
-    edited = sorted(name for name, module in sys.modules.copy().items() if _is_edited(module, project))
-    if edited:
-        warnings.warn(
-            f"you have edited {', '.join(edited)}. UDFs run the new code, but this Python keeps the code that it "
-            "has imported, so results may mix both versions. Restart the kernel, or use IPython's autoreload.",
-            stacklevel=3,
-        )
+def _absolute(path: StrPath | None) -> Path | None:
+    return Path(path).expanduser().resolve() if path else None
 
 
-def _is_edited(module: object, project: Path) -> bool:
-    file = inspect.getattr_static(module, "__file__", None)  # getattr would load a lazy module
-    if not isinstance(file, str) or "site-packages" in file:  # the virtual environment is often in the project
-        return False
-    path = Path(file).resolve()
-    return path.is_relative_to(project) and path.is_file() and path.stat().st_mtime > IMPORT_TIME
+def _connect(request: Request, restart: bool = False) -> SparkSession:
+    with _lock:
+        # A server that is given a version loses the libraries of its hosts, so first see whether it needs one.
+        if not _has_other_python.get(request):
+            session = _open(request, restart)
+            if request.python is None and request not in _has_other_python:
+                _has_other_python[request] = session.has_other_python()
+            if not _has_other_python.get(request):
+                return session.spark
+            log.info('the server has another Python version; pass python="%s" to start only the right one', OWN_PYTHON)
+        return _open(replace(request, python=OWN_PYTHON), restart).spark
 
 
-def _saved_conf(cluster: Cluster) -> list[str]:
-    """Returns the names of the saved properties, except those that hold other arguments of connect()."""
-    servers = cluster.call("spark connect list")["servers"]
-    names = [entry.partition("=")[0] for server in servers if server["own"] for entry in server["properties"]]
-    return [name for name in names if name not in ARGUMENT_PROPERTIES]
+def _get_or_connect(request: Request) -> SparkSession:
+    with _lock:
+        return _current.spark if _current and not _current.spark.is_stopped else _connect(request)
 
 
-def _start_server(cluster: Cluster, command: str, flags: list[str], own_sessions: int = 0) -> Any:
-    try:
-        return cluster.call("spark connect " + command, "--wait", f"--own-sessions={own_sessions}", *flags)
-    except HearthError as error:
-        if error.code != "conflict":
-            raise
-        if own_sessions == 0 and _current is not None and _current.cluster == cluster and _current.works():
-            return _start_server(cluster, command, flags, own_sessions=1)
-        advice = "Call spark.stop() in your other notebooks, or pass restart=True to end their sessions."
-        raise ServerInUseError(f"{error}. {advice}", error.code) from None
+def _start_server(request: Request, archive: Path, command: str, *more: str) -> Any:
+    """Returns the server of a request, and packs its project into archive."""
+    flags = _cli.flags(python=request.python, project_archive=request.project and archive)
+    return request.cluster.call("spark connect " + command, "--ignore-saved", *request.flags, *flags, *more)
 
 
-def _open(cluster: Cluster, server: Any) -> Session:
+def _open(request: Request, restart: bool) -> Session:
     global _current
-    check_client(server["connection"]["spark_series"])
-    from ._session import Session  # only connect() needs PySpark
+    with tempfile.TemporaryDirectory(prefix="hearth-") as temporary:
+        archive = Path(temporary, "project.zip")
+        command, server = "restart" if restart else "start", None
+        if _current is not None:
+            # Arguments that the cluster rejects must not cost the session. But the session must end before
+            # the wait for another server, which may need the cores of this one.
+            job = _start_server(request, archive, command)["job"]
+            command = "start"
+            if _current.cluster == request.cluster and _current.server["job"] == job and _current.works():
+                if _is_up_to_date(_current, archive):
+                    return _current
+                server = _current.server
+            _current.close()
+            _current = None
+        server = server or _start_server(request, archive, command, "--wait")
+        check_client(server["connection"]["spark_series"])
+        from ._builder import redirect_get_or_create  # only connect() needs PySpark
+        from ._session import Session
 
-    if _current is not None:
-        if _current.cluster == cluster and _current.job == server["job"] and _current.works():
-            return _current
-        _current.close(release=_current.cluster != cluster)
-    _current = Session(cluster, server["job"], server["connection"])
-    _current.register()
+        redirect_get_or_create(functools.partial(_get_or_connect, request))
+        _current = Session(request.cluster, server, request.project, archive)
     return _current
+
+
+def _is_up_to_date(session: Session, archive: Path) -> bool:
+    if session.project is None:
+        return True
+    if changed := session.project.differences(Project(session.project.directory, archive)):
+        log.info("opening a new session, because of changes to %s", some(changed))
+        return False
+    session.project.new_edits()  # these have changed no file's contents
+    session.mirror_project()  # another notebook may have sent another version meanwhile
+    return True
 
 
 def check_client(series: str) -> None:

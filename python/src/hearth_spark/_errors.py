@@ -37,7 +37,3 @@ class JobFailedError(HearthError):
 
     def __reduce__(self) -> tuple[object, ...]:  # a process pool pickles the error
         return type(self), (str(self), self.job, self.exit_code)
-
-
-class ServerInUseError(HearthError):
-    """Your Spark Connect server has other settings than you ask for, and another notebook has a session on it."""

@@ -1,6 +1,7 @@
 import subprocess
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 from . import _cli
@@ -79,6 +80,26 @@ class Job:
                 yield line.removesuffix("\n")
             if process.wait() != 0:
                 raise _cli.error(process.returncode, last_message)
+
+    def download(
+        self, *paths: StrPath, out: StrPath | None = None, force: bool = False, max_size: str | None = None
+    ) -> Path:
+        """Fetches the files that the job has written to relative paths, like `hearth job download`.
+
+        Args:
+            *paths: Files or directories, relative to the job's directory. The default is all new and changed files.
+            out: The local directory. The default is named after the job's ID.
+            force: Whether to replace local files that differ.
+            max_size: The limit for all files together. The default is `"10g"`.
+
+        Returns:
+            The local directory, which is not created if the job has left no files.
+
+        Raises:
+            HearthError: The job is another user's, its worker no longer has the files, or a local file differs.
+        """
+        options = _cli.flags(out=out, force=force, max_size=max_size)
+        return Path(self._cluster.call("job download", *options, "--", self.id, *map(_cli.text, paths))["dir"])
 
     def kill(self) -> None:
         """Kills the job, and waits until its processes have exited. It does nothing if the job has already ended."""

@@ -1,24 +1,33 @@
 """The part of connect() that needs PySpark."""
 
 import atexit
+import json
 import os
+import subprocess
 import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import grpc
 from pyspark.errors import PySparkException
 from pyspark.sql import is_remote
-from pyspark.sql.connect.client import ChannelBuilder
+from pyspark.sql.connect.client import ChannelBuilder, SparkConnectClient
 from pyspark.sql.connect.client.retries import DefaultPolicy
 from pyspark.sql.connect.session import SparkSession
 from pyspark.sql.functions import udtf
 from pyspark.sql.types import StructType
 from pyspark.sql.udtf import AnalyzeResult
 
+from ._advice import remedy
 from ._cluster import Cluster
 from ._errors import HearthError
 from ._failover import FailoverChannel
+from ._log import log
+from ._project import Project, some
 
 CHANNEL_OPTIONS = [
     ("grpc.enable_http_proxy", 0),  # the hearth command has just reached a master directly
@@ -29,12 +38,18 @@ CHANNEL_OPTIONS = [
     ("grpc.http2.max_pings_without_data", 0),
 ]
 
+# A query looks for edits at most this often, because that visits each file of the project.
+EDIT_CHECK_SECONDS = 1.0
+
+_warned_of_catalog = False
+
 
 class MastersChannelBuilder(ChannelBuilder):
-    """Connects as the `connection` of `hearth spark connect start --wait -o json` says."""
+    """Connects as the output of `hearth spark connect start --wait -o json` says."""
 
-    def __init__(self, connection: dict[str, Any]) -> None:
-        super().__init__(CHANNEL_OPTIONS, {self.PARAM_USER_ID: connection["user"]})
+    def __init__(self, server: dict[str, Any]) -> None:
+        connection = server["connection"]
+        super().__init__(CHANNEL_OPTIONS, {self.PARAM_USER_ID: connection["user"], "hearth-server": server["job"]})
         self._addrs: list[str] = connection["addrs"]
         self._ca_file: str = connection["ca_file"]
         if connection["token_file"]:
@@ -52,33 +67,91 @@ class MastersChannelBuilder(ChannelBuilder):
 
 
 class Session:
-    """A SparkSession, and the cluster and ID of the job that is its server."""
+    """A SparkSession, with its cluster, its server and its version of the project."""
 
-    def __init__(self, cluster: Cluster, job: str, connection: dict[str, Any]) -> None:
+    def __init__(self, cluster: Cluster, server: dict[str, Any], project: Path | None, archive: Path) -> None:
         if not is_remote():
             # Without this, the functions of a full PySpark look for a local JVM. Its own builder sets it too.
             os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
         if hasattr(sys, "ps1"):  # a notebook or a prompt; the bar would corrupt the stdout of a script
             os.environ.setdefault("SPARK_CONNECT_PROGRESS_BAR_ENABLED", "1")
         self.cluster = cluster
-        self.job = job
-        self.spark = SparkSession.builder.channelBuilder(MastersChannelBuilder(connection)).create()
-        atexit.register(self.close)  # PySpark would leave the session on the server for an hour
-
-    def register(self) -> None:
-        """Sends a request. From the first one on, the session keeps other notebooks from replacing the server."""
+        self.server = server
+        self.project = Project(project, archive) if project else None
+        self._next_edit_check = 0.0
+        self._channels = MastersChannelBuilder(server)
+        self.spark = SparkSession.builder.channelBuilder(self._channels).create()
+        # PySpark would leave the session on the server for an hour.
+        self._watchdog = _start_watchdog(server, self.spark.session_id)
+        atexit.register(self.close)
         try:
-            self.spark.conf.get("spark.app.name")
+            self._send_first_requests(archive)
+        except BaseException:  # also Ctrl-C, which must not leave an active session without its project
+            self.close()
+            raise
+        # PySpark has no hooks for the end of a query or for an error.
+        client = self.spark.client
+        client._execute_and_fetch = partial(self._execute, client._execute_and_fetch)
+        client._handle_error = partial(self._explain, client._handle_error)
+
+    def _send_first_requests(self, archive: Path) -> None:
+        try:
+            self._ping()
+            if self.project:  # HearthSessions.java finds the copies of the archive by this name
+                named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
+                self.spark.addArtifact(named.as_uri() + "#" + ".hearth-project", archive=True)
+                self.mirror_project()
+        except (PySparkException, grpc.RpcError) as error:
+            raise HearthError(f"cannot open a session on {self.server['job']}: {error}") from error
+
+    def _ping(self) -> None:
+        self.spark.conf.get("spark.app.name")
+
+    def mirror_project(self) -> None:
+        """Makes the server copy this session's project to its working directory."""
+        self._channels.set("hearth-project", self.spark.client._server_session_id)
+        try:
+            self._ping()
+        finally:
+            self._channels.set("hearth-project", "")
+
+    def _execute(self, execute: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
+        global _warned_of_catalog
+        if self.project and time.monotonic() >= self._next_edit_check:
+            self._next_edit_check = time.monotonic() + EDIT_CHECK_SECONDS
+            if edited := self.project.new_edits():
+                log.warning("the cluster has the old version of %s until you call connect() again", some(edited))
+        result = execute(request, *args, **kwargs)
+        if _warned_of_catalog or not _may_create_table(request.plan):
+            return result
+        if table := self.spark.conf.get("spark.hearth.shortLivedTable", None):
+            _warned_of_catalog = True
+            log.warning(
+                "Spark's default catalog forgets the table %s when your Spark Connect server stops, and jobs cannot "
+                "see it. For lasting tables, see https://hearthd.github.io/hearth/users/notebooks/#save-tables",
+                table,
+            )
+        return result
+
+    def _explain(self, raise_error: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+        try:
+            raise_error(*args, **kwargs)
         except PySparkException as error:
-            raise HearthError(f"cannot open a session on {self.job}: {error}") from error
+            message = error._message
+            if "SESSION_CHANGED" in message:  # PySpark may swallow this, and then only says NO_ACTIVE_SESSION
+                log.warning("%s", message.partition("SESSION_CHANGED] ")[2] or message)
+            advice = remedy(message, self.project.directory if self.project else None)
+            if advice not in message:
+                error._message = f"{message}\nhearth: {advice}"
+            raise
 
     def works(self) -> bool:
         """Returns False if the session was stopped, or if it or its token has expired."""
         if self.spark.is_stopped:
             return False
         try:
-            self.register()
-        except HearthError:
+            self._ping()
+        except PySparkException:
             return False
         return True
 
@@ -100,10 +173,47 @@ class Session:
             return "PYTHON_VERSION_MISMATCH" in str(error)
         return False
 
-    def close(self, *, release: bool = True) -> None:
-        """Stops the session. Without release it sends no request, which suits a server that is gone."""
+    def close(self) -> None:
+        """Stops the session, even if its server is gone."""
         atexit.unregister(self.close)
-        # By default, PySpark would retry an unreachable cluster for ten minutes.
-        self.spark.client.set_retry_policies([DefaultPolicy(max_retries=3)])
-        self.spark.release_session_on_close = release
+        with self._watchdog:
+            self._watchdog.kill()
+        vars(self.spark.client).pop("_handle_error", None)
+        if not self.spark.is_stopped:
+            _release(self.spark.client)
+        self.spark.release_session_on_close = False
         self.spark.stop()
+
+
+def _may_create_table(plan: Any) -> bool:
+    kind = plan.command.WhichOneof("command_type") or plan.root.catalog.WhichOneof("cat_type")
+    if kind == "sql_command":
+        return b"table" in plan.command.sql_command.SerializeToString().lower()
+    return kind in ("write_operation", "write_operation_v2", "write_stream_operation_start", "create_table")
+
+
+def _release(client: SparkConnectClient) -> None:
+    # By default, PySpark would retry an unreachable cluster for ten minutes.
+    client.set_retry_policies([DefaultPolicy(max_retries=3)])
+    with suppress(PySparkException):
+        client.release_session()
+
+
+def _start_watchdog(server: dict[str, Any], session_id: str) -> "subprocess.Popen[bytes]":
+    """Starts a shell that runs this module to release a session if Python dies, as a crashed kernel does.
+
+    The server cannot do that with a timeout, because the session of a sleeping laptop must remain.
+    """
+    return subprocess.Popen(
+        ["/bin/sh", "-c", 'read line; exec "$@"', "sh", sys.executable, "-m", __name__, json.dumps(server), session_id],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,  # Jupyter signals the kernel's whole process group
+    )
+
+
+if __name__ == "__main__":
+    channels = MastersChannelBuilder(json.loads(sys.argv[1]))
+    channels.set(channels.PARAM_SESSION_ID, sys.argv[2])
+    _release(SparkConnectClient(channels))

@@ -43,16 +43,10 @@ func TestDev_Benchmark(t *testing.T) {
 		defer u.Stop(t, dev, syscall.SIGINT)
 		return runCell(began, u.Env, devCell)
 	}
-	py4j, err := filepath.Glob(s.Home + "/python/lib/py4j-*.zip")
-	if len(py4j) != 1 {
-		t.Fatalf("got %v (%v), want one Py4J archive in %s", py4j, err, s.Home)
-	}
-	fullPySpark := []string{"SPARK_HOME=" + s.Home, "PYTHONPATH=" + filepath.Dir(s.Home) + ":" + py4j[0]}
-	locally := func() float64 { return runCell(time.Now(), fullPySpark, localCell) }
+	locally := func() float64 { return runCell(time.Now(), fullPySpark(t, s), localCell) }
 
 	dev := regular.Start(t)
-	const awaitCache = `until find ~ -path '*/spark-cds/*.jsa' ! -name classes.jsa | grep .; do sleep 1; done`
-	e2e.StartLogged(t, "class cache", regular.Env, "sh", "-c", awaitCache).Succeed(t)
+	e2e.StartLogged(t, "class cache", regular.Env, "sh", "-c", awaitClassCache).Succeed(t)
 	regular.Stop(t, dev, syscall.SIGINT)
 	locally() // fills the page cache
 

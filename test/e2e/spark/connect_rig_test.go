@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -236,11 +237,11 @@ func TestSparkDeployment_ConnectTablesAndModels(t *testing.T) {
 		conf["spark.hearth.driver.require"], conf["spark.executorEnv.HEARTH_REQUIRE"] = "host=host3", "host=host2"
 		r := newConnectRig(t, s, conf)
 		unconfigured := r.connectClient(t, ann, "")
-		for _, code := range []string{
-			`spark.range(3).write.saveAsTable("t")`, `spark.sql("CREATE TABLE t (id INT)")`, `spark.range(3).write.parquet("relative")`,
-		} {
-			wantTraceback(t, unconfigured, code, "restart -c spark.sql.warehouse.dir=")
-		}
+		unconfigured.Want(t, `spark.range(3).write.saveAsTable("t"); spark.table("t").count()`, "3")
+		unconfigured.Want(t, `spark.range(3).write.parquet("relative"); spark.read.parquet("relative").count()`, "3")
+		wantTraceback(t, unconfigured, `spark.range(3).write.csv("/tmp/unshared")`, "use a relative path")
+		wantMatches(t, r.client.shell(t, ann, "hearth job download "+string(r.jobs(t)[0].ID)),
+			`^((relative|spark-warehouse/t)/(_SUCCESS|part-\S+)\n){4,}$`)
 
 		shared := r.tempDir(t)
 		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Save tables", "properties")[0]
@@ -278,9 +279,13 @@ func TestSparkTools_Jupyter(t *testing.T) {
 		}
 
 		r.operate(t, "queue", "set", "research")
-		run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Manage your server", "sh")[0])
+		for _, heading := range []string{"## Manage your servers", "## Connect with a Spark Connect URL"} {
+			run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), heading, "sh")[0])
+		}
 		var list api.ConnectServersView
-		if r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list); len(list.Servers) != 1 || len(list.Servers[0].Properties) != 3 {
+		r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list)
+		list.Servers = slices.DeleteFunc(list.Servers, func(s api.ConnectServerView) bool { return !s.Default }) // one may still be exiting
+		if len(list.Servers) != 1 || len(list.Servers[0].Properties) != 3 {
 			t.Errorf("got %+v, want Bob's three saved properties", list.Servers)
 		}
 	})

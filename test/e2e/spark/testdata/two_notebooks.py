@@ -8,7 +8,7 @@ CELL = """
 import hearth_spark, shop
 from pyspark.sql.functions import udf
 
-spark = hearth_spark.connect(requirements="."%s)
+spark = hearth_spark.connect(project="."%s)
 print(spark.range(0, 1, 1, 1).select(udf(shop.greet)("id")).collect()[0][0])
 """
 
@@ -41,21 +41,23 @@ first.run("if not pyspark.util.is_remote_only(): before['SPARK_CONNECT_MODE_ENAB
 first.run("before['SPARK_CONNECT_PROGRESS_BAR_ENABLED'] = '1'")  # PySpark has no other switch for its progress bar
 first.run(CELL % "", "waiting for driver-", "hello 1st")
 first.run("print(os.environ.items() ^ before.items())", "set()")
-first.run("print(spark is hearth_spark.connect(requirements='.'))", "True")
+first.run("print(spark is hearth_spark.connect(project='.'))", "True")
 second.run(CELL % "", "hello 1st")
 server = first.server()
 assert second.server() == server
 
 edit("hi")
-first.run(CELL % "", "project code", "restart=True")
+first.run(CELL % "", "changes to src/shop/greeting.txt", "hi 1st")
+second.run(CELL.splitlines()[-1], "the cluster has the old version", "hello 1st")
 assert first.server() == second.server() == server
 first.run(CELL % ", restart=True", "hi 1st")
+second.run("spark.range(1).count()", "replaced by driver-")
 second.run(CELL % "", "hi 1st")
 
-# Neither the session of a kernel that has exited nor the notebook's own session is in the way.
 second.kernel.shutdown_kernel()
 edit("hello")
 first.run(CELL % "", "hello 1st")
+first.run("import importlib.metadata as m; spark.range(1).select(udf(lambda: m.version('shop'))()).show()", "0.1.0")
 
 first.run("spark.range(0, 7, 1, 1).createTempView('week')")
 input("kill the master\n")

@@ -1,0 +1,61 @@
+"""Explains the errors that come from a difference between the notebook's machine and the cluster."""
+
+import os
+import re
+from importlib import util
+from pathlib import Path, PurePosixPath
+
+MISSING_MODULE = re.compile(r"ModuleNotFoundError: No module named '(\w+)")
+MISSING_FILE = re.compile(r"Path does not exist: file:(.+?)\. SQLSTATE|FileNotFoundError: \[Errno 2\] [\w ]+: '(.+)'")
+
+
+def remedy(message: str, project: Path | None) -> str:
+    """Returns advice for an error about a module or a file that only this machine has, or else an empty string."""
+    if match := MISSING_MODULE.search(message):
+        return _for_module(match[1], project)
+    if match := MISSING_FILE.search(message):
+        local = _find_locally(PurePosixPath(match[1] or match[2]))
+        if local is None:
+            return ""
+        if project and local.is_relative_to(project):
+            name = str(local.relative_to(project))
+            # Spark's relative paths start in the notebook's directory, if that is part of the project.
+            starts_at_top = match[2] or not Path.cwd().is_relative_to(project)
+            if starts_at_top and match[2] != name:
+                return f'on the cluster, this path must be relative to the top of the project: "{name}"'
+            if match[1] == str(local):
+                return f'the cluster has the project elsewhere, so use the relative path "{os.path.relpath(local)}"'
+        return _how_to_send(local, project)
+    return ""
+
+
+def _for_module(name: str, project: Path | None) -> str:
+    try:
+        spec = util.find_spec(name)
+    except ValueError:  # it was not imported from a file
+        return ""
+    if spec is None:
+        return ""
+    location = next(iter(spec.submodule_search_locations or []), spec.origin or "")
+    if "-packages/" in location:
+        return f"the cluster lacks the library {name}: list it in the project= or requirements= of connect()"
+    return _how_to_send(Path(location).resolve(), project)
+
+
+def _find_locally(remote: PurePosixPath) -> Path | None:
+    """Spark has put the server's directory in front of a relative path, so this tries each ending of the path."""
+    for start in range(len(remote.parts)):
+        ending = Path(*remote.parts[start:])
+        for local in ending, ".." / ending:
+            if os.access(local, os.F_OK):
+                return local.resolve()
+    return None
+
+
+def _how_to_send(path: Path, project: Path | None) -> str:
+    if project is None:
+        directory = "." if path.is_relative_to(Path.cwd()) else path.parent
+        return f'{path} is only on this machine: send it with hearth_spark.connect(project="{directory}")'
+    if not path.is_relative_to(project):
+        return f"{path} is only on this machine: move it into {project}, and call connect() again"
+    return f'if {path} is new, call connect() again; if it is large or Git ignores it, add include=["{path}"]'

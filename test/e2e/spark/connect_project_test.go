@@ -1,0 +1,48 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+func TestSparkConnect_EditLoop(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		u := e2e.NewDevUser(t, "SPARK_HOME="+s.Home, "PYSPARK_PYTHON="+e2e.ConnectPython(t))
+		run := func(script string) *e2e.LoggedProcess {
+			return e2e.StartLogged(t, "notebook", u.Env, "bash", "-euc", "mkdir -p ~/shop; cd ~/shop\n"+script)
+		}
+		run(e2e.WheelScript(t, u.Home, "connect") + matchClient(s.Version, s.Home)).Succeed(t)
+		dev := u.Start(t)
+		fullPySpark := filepath.Dir(s.Home) + ":$(echo " + s.Home + "/python/lib/py4j*.zip)"
+		notebook := run("~/venv/bin/python " + e2e.RepoPath("test/e2e/spark/testdata/edit_loop.py") + " " + fullPySpark)
+		for _, step := range []string{"forgets the table kept", "forgets the table a", "forgets the table b"} {
+			notebook.AwaitLog(t, step)
+		}
+		t.Log(notebook.Succeed(t))
+		u.Stop(t, dev, syscall.SIGINT)
+	})
+}
+
+func TestSparkTools_PytestAndPipelines(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newConnectRig(t, s, quickServers(t))
+		blocks := func(page, heading, language string) []string {
+			return e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/"+page), heading, language)
+		}
+		run := func(script string) string { return r.inProject(t, "PATH=~/venv/bin:$PATH\n"+script).Succeed(t) }
+		run(e2e.WheelScript(t, r.shared, "pytest") + matchClient(s.Version, rigSparkHome(s)))
+		for i, name := range []string{"conftest.py", "test_count.py"} {
+			r.client.write(t, "/home/ann/shop/"+name, blocks("pytest.md", "## Connect before the tests", "python")[i])
+		}
+		wantMatches(t, run(blocks("pytest.md", "## Connect before the tests", "sh")[0]), "1 passed")
+		if !strings.HasPrefix(s.Version, "4.0.") { // which has no pipelines
+			wantMatches(t, run(blocks("pipelines.md", "## Run a pipeline", "sh")[0]), "Run is COMPLETED.")
+		}
+	})
+}
