@@ -76,6 +76,8 @@ nav:
           - Kafka: users/integrations/kafka.md
       - Tools:
           - Jupyter: users/integrations/jupyter.md
+          - pytest: users/integrations/pytest.md
+          - Declarative Pipelines: users/integrations/pipelines.md
           - Airflow: users/integrations/airflow.md
           - dbt: users/integrations/dbt.md
           - JDBC clients: users/integrations/jdbc.md
