@@ -89,7 +89,15 @@ func (w *zipWriter) addFrom(source fs.FS, sourceName, name string) error {
 	if err != nil {
 		return err
 	}
-	return w.add(name, 0o600|info.Mode()&0o100, in)
+	mode := 0o600 | info.Mode()&0o100
+	if path.Ext(name) != ".ipynb" {
+		return w.add(name, mode, in)
+	}
+	notebook, err := io.ReadAll(in)
+	if err != nil {
+		return err
+	}
+	return w.addText(name, mode, string(WithoutOutputs(notebook)))
 }
 
 func (w *zipWriter) addText(name string, mode fs.FileMode, text string) error {

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -25,35 +26,52 @@ type gitIgnores struct {
 func newGitIgnores(ctx context.Context, dir string) *gitIgnores {
 	root := repositoryOf(dir)
 	g := &gitIgnores{
-		dir: dir, root: root, matcher: gitignore.New(root), loaded: map[string]bool{}, tracked: map[string]bool{},
+		dir: dir, root: root, matcher: gitignore.New(""), loaded: map[string]bool{}, tracked: map[string]bool{},
 	}
 	g.prefix, _ = filepath.Rel(root, dir) // both are absolute
-	if !exists(filepath.Join(root, ".git")) {
-		return g
-	}
-	for name := range strings.SplitSeq(git(ctx, dir, "ls-files", "-z", "--recurse-submodules"), "\x00") {
-		for ; name != "" && !g.tracked[name]; name = path.Dir(name) {
-			g.tracked[name] = true
+	excludes := []string{userExcludesFile(ctx, root)}
+	if exists(filepath.Join(root, ".git")) {
+		for name := range strings.SplitSeq(git(ctx, dir, "ls-files", "-z", "--recurse-submodules"), "\x00") {
+			for ; name != "" && !g.tracked[name]; name = path.Dir(name) {
+				g.tracked[name] = true
+			}
 		}
+		g.ignoreCase = git(ctx, root, "config", "--bool", "core.ignoreCase") == "true"
+		// A linked work tree keeps this file elsewhere.
+		excludes = append(excludes, git(ctx, root, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude"))
 	}
-	g.ignoreCase = git(ctx, root, "config", "--bool", "core.ignoreCase") == "true"
-	// The library reads neither a repository's own configuration nor the excludes of a linked work tree.
-	g.addPatterns(git(ctx, root, "config", "--path", "core.excludesFile"), "")
-	g.addPatterns(git(ctx, root, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude"), "")
+	for _, file := range excludes {
+		g.addPatterns(file, "")
+	}
 	if g.prefix != "." && g.ignores(".", true) {
-		g.leaveRepository()
+		g.leaveRepository(excludes)
 	}
 	return g
 }
 
-// leaveRepository is for a directory that its repository ignores as a whole, such as scratch/try. It keeps the
-// repository's general patterns, unless they ignore everything, as those of a repository for dotfiles do.
-func (g *gitIgnores) leaveRepository() {
-	g.matcher = gitignore.New(g.root)
-	if g.matcher.Match("any.py") {
-		g.matcher = gitignore.New(g.dir)
+// userExcludesFile returns the file with the patterns for all of a user's repositories.
+func userExcludesFile(ctx context.Context, dir string) string {
+	config := cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(os.Getenv("HOME"), ".config"))
+	return cmp.Or(git(ctx, dir, "config", "--path", "core.excludesFile"), filepath.Join(config, "git", "ignore"))
+}
+
+// leaveRepository is for a directory that its repository ignores as a whole, such as scratch/try. It applies the
+// excludes and each parent's .gitignore as if they were the directory's own. It skips a file whose patterns ignore
+// everything, as those of a repository for dotfiles do.
+func (g *gitIgnores) leaveRepository(excludes []string) {
+	parent := g.root
+	for part := range strings.SplitSeq(g.prefix, "/") {
+		excludes = append(excludes, filepath.Join(parent, ".gitignore"))
+		parent = filepath.Join(parent, part)
 	}
-	g.root, g.prefix, g.loaded = g.dir, ".", map[string]bool{}
+	g.root, g.prefix, g.loaded, g.matcher = g.dir, ".", map[string]bool{}, gitignore.New("")
+	for _, file := range excludes {
+		alone := gitIgnores{matcher: gitignore.New("")}
+		alone.addPatterns(file, "")
+		if !alone.matcher.Match("any.py") {
+			g.addPatterns(file, "")
+		}
+	}
 }
 
 // ignores takes a path relative to the directory.
@@ -107,8 +125,11 @@ func repositoryOf(dir string) string {
 
 // git returns the output of a command, or "" without Git or a repository.
 func git(ctx context.Context, dir string, args ...string) string {
-	// The configuration of a downloaded project could name any program as its file system monitor.
-	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=false", "-C", dir}, args...)...)
+	// The configuration of a downloaded project could name any program, as its file system monitor or as the way to
+	// fetch a missing object. Even a clone can bring such a configuration, in a directory that looks like a repository.
+	safe := []string{"-c", "core.fsmonitor=false", "-c", "safe.bareRepository=explicit", "-C", dir}
+	cmd := exec.CommandContext(ctx, "git", append(safe, args...)...)
+	cmd.Env = append(os.Environ(), "GIT_ALLOW_PROTOCOL=", "GIT_NO_LAZY_FETCH=1")
 	out, _ := cmd.Output()
 	return strings.TrimSuffix(string(out), "\n")
 }

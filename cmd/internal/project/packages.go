@@ -39,10 +39,17 @@ func (r *Rules) sourcesOf(p Package, file *zip.File) (names []string) {
 			names = append(names, name)
 		}
 	}
+	for _, link := range r.linkedDirs {
+		_, below, ok := strings.Cut("/"+file.Name, "/"+path.Base(link)+"/")
+		if ok && exists(filepath.Join(r.dir, link, below)) {
+			names = append(names, path.Join(link, below))
+		}
+	}
 	return names
 }
 
-// filesOfSize includes the files that are left out, except for those in environments and caches.
+// filesOfSize includes the files that are left out, except for those in environments and caches. Its first call also
+// fills r.linkedDirs, which it does not enter, because they may lead to a data set of any size.
 func (r *Rules) filesOfSize(size int64) []string {
 	if r.bySize != nil {
 		return r.bySize[size]
@@ -55,8 +62,11 @@ func (r *Rules) filesOfSize(size int64) []string {
 		if entry.IsDir() && name != "." && r.checkEntry(name) == ToolState {
 			return fs.SkipDir
 		}
-		if info, err := os.Stat(filepath.Join(r.dir, name)); err == nil && info.Mode().IsRegular() {
+		info, err := os.Stat(filepath.Join(r.dir, name))
+		if err == nil && info.Mode().IsRegular() {
 			r.bySize[info.Size()] = append(r.bySize[info.Size()], name)
+		} else if err == nil && info.IsDir() && !entry.IsDir() {
+			r.linkedDirs = append(r.linkedDirs, name)
 		}
 		return nil
 	})

@@ -58,6 +58,25 @@ func CheckNotebook(location string) (code string, err error) {
 	return code, nil
 }
 
+// WithoutOutputs removes the saved results from a notebook, because they often hold private data and tokens. It
+// returns anything else unchanged.
+func WithoutOutputs(data []byte) []byte {
+	var notebook map[string]any
+	if json.Unmarshal(data, &notebook) != nil {
+		return data
+	}
+	metadata, _ := notebook["metadata"].(map[string]any)
+	delete(metadata, "widgets")
+	cells, _ := notebook["cells"].([]any)
+	for _, entry := range cells {
+		if cell, ok := entry.(map[string]any); ok && cell["cell_type"] == "code" {
+			cell["outputs"], cell["execution_count"] = []any{}, nil
+		}
+	}
+	cleared, _ := json.Marshal(notebook) // it came from JSON
+	return cleared
+}
+
 var moduleName = regexp.MustCompile(`^[\pL\d_-]+(\.[\pL\d_-]+)*$`)
 
 // FindModule reports whether the module of `python -m` belongs to dir or its src. Otherwise it may be a library's.

@@ -58,6 +58,10 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 				echo '{"k": "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQEFAASC"}' >gcp.json; echo spark.authenticate.secret=x >spark.conf`,
 			want: ".env.example credentials/a.py",
 		},
+		"other secrets": {
+			script: "new spark.secret secret.yml secrets/db terraform.tfvars .bash_history p/secrets/__init__.py",
+			want:   "p/secrets/__init__.py",
+		},
 		"environments": {script: "new any/pyvenv.cfg any/x conda/conda-meta/x __pycache__/a env/prod.yml", want: "env/prod.yml"},
 		"exceptions to a pattern": {
 			script: `printf 'data/**\n!data/**/\n!data/raw/a.csv\n' >.gitignore; new data/raw/a.csv data/raw/b.csv data/c`,
@@ -71,6 +75,11 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 		"any case":                {script: "git init -q; git config core.ignoreCase true; printf '*.csv\\nB' >.gitignore; new A.CSV b c", want: "c"},
 		"a nested repository":     {script: "git init -q d; echo a >d/.git/info/exclude; new d/a d/b", want: "d/b"},
 		"the user's excludes":     {script: "new a b ../.config/git/ignore; echo a >../.config/git/ignore", want: "b"},
+		"the user's excludes in any case": {
+			script: "git init -q; git config core.ignoreCase true; new A b ../.config/git/ignore; echo A >../.config/git/ignore",
+			want:   "b",
+		},
+		"endless patterns": {script: "ln -s /dev/zero .gitignore; new a", want: "a"},
 		"links": {
 			script: "new ../out d/a d/b .env; echo /d/b >.gitignore; ln -s ../out o; ln -s .env e; ln -s d l; ln -s .. d/up; ln -s no gone; mkfifo f",
 			want:   "d/a l/a",
@@ -94,6 +103,27 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 				t.Errorf("got %q, want %q: %v", got, tc.want, listing)
 			}
 		})
+	}
+}
+
+func TestList_AppliesAllParentsPatternsInAnIgnoredDirectory(t *testing.T) {
+	newProject(t, `git init -q; new team/scratch/a team/scratch/b; printf 'scratch/\na' >team/.gitignore`)
+	if got := list(t, "team/scratch").Listing.sentNames(); !slices.Equal(got, []string{"b"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// Git fetches the missing tree of a sparse index with the command that the repository names.
+func TestList_RunsNoCommandOfTheRepository(t *testing.T) {
+	newProject(t, `git init -q; new d/f; git add d; git -c user.name=a -c user.email=a@example.org commit -qm a
+		git sparse-checkout set --cone --sparse-index nothing
+		rm -f .git/objects/$(git rev-parse HEAD:d | sed 's|..|&/|')
+		git config core.repositoryformatversion 1; git config extensions.partialClone origin
+		git config remote.origin.url "$HOME"; git config remote.origin.uploadpack "touch $HOME/ran; false"
+		git config core.fsmonitor "touch $HOME/ran; false"`)
+	list(t, ".")
+	if exists("../ran") {
+		t.Error("the repository's command has run")
 	}
 }
 
@@ -128,8 +158,24 @@ func TestArchive_DependsOnlyOnTheContents(t *testing.T) {
 	}
 }
 
+func TestArchive_OmitsTheOutputsOfNotebooks(t *testing.T) {
+	newProject(t, `echo '{"cells": [{"cell_type": "code", "source": "show()", "outputs": [{"text": "salaries"}]}]}' >a.ipynb`)
+	if err := list(t, ".").Write("../p.zip"); err != nil {
+		t.Fatal(err)
+	}
+	archive, err := zip.OpenReader("../p.zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	got, _ := fs.ReadFile(archive, "a.ipynb")
+	if !bytes.Contains(got, []byte("show()")) || bytes.Contains(got, []byte("salaries")) {
+		t.Errorf("got %s, want only the code", got)
+	}
+}
+
 func TestCheckBuilt_KeepsIgnoredFilesOutOfAWheel(t *testing.T) {
-	want := map[string]Reason{"__init__.py": "", "_version.py": "", "local.py": Ignored, "local.yml": Ignored, "id_rsa": Credentials}
+	want := map[string]Reason{"__init__.py": "", "_version.py": "", "local.py": Ignored, "local.yml": Ignored, "id_rsa": Credentials, "conf/pw": OutsideLink}
 	var data bytes.Buffer
 	w := zip.NewWriter(&data)
 	for name := range want {
@@ -141,12 +187,13 @@ func TestCheckBuilt_KeepsIgnoredFilesOutOfAWheel(t *testing.T) {
 
 	for source, root := range map[string]string{"p": ".", "src/p": "src", "python/lib/p": "python/lib", "renamed": ""} {
 		newProject(t, `printf '_version.py\nlocal.*' >.gitignore; mkdir -p `+source+`; cd `+source+`
-			for f in __init__.py _version.py local.py local.yml id_rsa; do printf $f >$f; done; touch -t 202001010000 local.py`)
+			for f in __init__.py _version.py local.py local.yml id_rsa; do printf $f >$f; done; touch -t 202001010000 local.py
+			new ~/outside/pw; ln -s ~/outside conf`)
 		dir, _ := filepath.Abs(".")
 		rules, built := list(t, ".").Rules, Package{Dir: dir, Built: time.Now().Add(-time.Hour)}
 		for _, file := range wheel.File {
-			if got := rules.CheckBuilt(built, file); got != want[filepath.Base(file.Name)] {
-				t.Errorf("%s from %s: got %q, want %q", file.Name, source, got, want[filepath.Base(file.Name)])
+			if got := rules.CheckBuilt(built, file); got != want[file.Name[len("p/"):]] {
+				t.Errorf("%s from %s: got %q, want %q", file.Name, source, got, want[file.Name[len("p/"):]])
 			}
 		}
 		if got := rules.importRoots(built, wheel.File)["p"]; got != root {

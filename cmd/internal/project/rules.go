@@ -45,6 +45,7 @@ const (
 		id_rsa* id_dsa* id_ecdsa* id_ed25519* *.pem *.key *.p8 *.p12 *.pfx *.ppk *.jks *.jceks *.keystore *.keytab
 		credentials !credentials/ credentials.* *credentials*.json credentials*.yml credentials*.yaml *accesskeys.csv
 		client_secret*.json service?account*.json token.json secrets.* .secrets* *.login *.token .env~ .dbt
+		secret.* *.secret token.txt *password*.txt *.tfvars .snowflake rclone.conf krb5cc_* .*_history
 		!*.py !*.md !*.sql`
 )
 
@@ -62,6 +63,7 @@ type Rules struct {
 	git                    *gitIgnores
 	toolState, credentials *gitignore.Matcher
 	bySize                 map[int64][]string // see filesOfSize
+	linkedDirs             []string           // likewise
 }
 
 // NewRules returns the rules for a directory. It runs Git, if that is installed.
@@ -128,6 +130,9 @@ func (r *Rules) Include(location string) error {
 	return nil
 }
 
+// Included returns the names that Include has added, sorted.
+func (r *Rules) Included() []string { return slices.Sorted(slices.Values(r.included)) }
+
 // within reports whether the relative path name is dir, or lies below it.
 func within(name, dir string) bool {
 	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
@@ -167,6 +172,8 @@ func (r *Rules) checkEntry(name string) Reason {
 	case r.isHome && strings.HasPrefix(name, ".") && path.Dir(name) == ".": // every tool keeps its tokens there
 		return ToolState
 	case r.credentials.MatchPath(base, isDir):
+		return Credentials
+	case base == "secrets" && !exists(filepath.Join(location, "__init__.py")):
 		return Credentials
 	case !r.isIncluded(name) && r.git.ignores(name, isDir):
 		return Ignored

@@ -42,9 +42,6 @@ def run_notebook(path):
             return super().process_message(message, cell, index)
 
     notebook = nbformat.read(path, as_version=4)
-    for cell in notebook.cells:
-        if cell.cell_type == "code":  # otherwise the cells after a failure would keep the results from the laptop
-            cell.outputs, cell.execution_count = [], None
     directory = os.path.dirname(os.path.abspath(path))
     with open(".hearth-notebook-dir", "wb") as f:  # for HearthDifferences.java
         f.write(os.fsencode(directory))

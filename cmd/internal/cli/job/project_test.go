@@ -16,8 +16,8 @@ func chdirToProject(t *testing.T) {
 	chdirWith(t, map[string]string{
 		"etl.py": `os.getenv("REGION"), os.environ["HOME"]`, "util.py": "", "conf/__init__.py": "", "conf/job.py": "", "in.csv": "",
 		".gitignore": "local*", "conf/local.yml": "", "local_settings.py": "", "client.pem": "", "query.sql": "select 1",
-		"ok.ipynb": `{"cells": [{"cell_type": "code", "source": ["1\n", "%pip install a"]}]}`, "empty.ipynb": "{}", "broken.ipynb": "<<<<",
-		"scala.ipynb": `{"metadata": {"kernelspec": {"language": "scala"}}}`,
+		"ok.ipynb":    `{"cells": [{"cell_type": "code", "source": ["1\n", "%pip install a"], "outputs": ["salaries"]}]}`,
+		"empty.ipynb": "{}", "broken.ipynb": "<<<<", "scala.ipynb": `{"metadata": {"kernelspec": {"language": "scala"}}}`,
 	})
 }
 
@@ -38,6 +38,14 @@ func TestSparkSubmit_RunsScriptsModulesAndNotebooks(t *testing.T) {
 		if uploads := len(req.Artifacts) > 0; uploads != strings.Contains(line, "--project") {
 			t.Errorf("%s: has the artifacts %v", line, req.Artifacts)
 		}
+	}
+}
+
+func TestSparkSubmit_SendsALoneNotebookWithoutItsOutputs(t *testing.T) {
+	chdirToProject(t)
+	f, _, _ := parseSpark(t, "ok.ipynb")
+	if got := string(f.local.inline[0].Data); !strings.Contains(got, "%pip") || strings.Contains(got, "salaries") {
+		t.Errorf("got %s, want only the code", got)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,6 +36,8 @@ func (f *sparkFlags) setProgram(
 		req.Resource = application
 	case f.python.scriptInProject != "":
 		req.Resource = "./" + f.python.scriptInProject
+	case isNotebook(application):
+		req.Resource = f.ship("application", f.copyWithoutOutputs(application, ps), ps)
 	default:
 		ps.add(checkRunnable(application))
 		req.Resource = f.ship("application", locate(cmd, application), ps)
@@ -57,6 +60,19 @@ func (f *sparkFlags) setProgram(
 	}
 	f.useRunner(req, path.Base(application), path.Clean(req.Resource))
 	return code
+}
+
+// copyWithoutOutputs returns the path of a temporary copy of a notebook, which has the same name.
+func (f *sparkFlags) copyWithoutOutputs(notebook string, ps *problems) string {
+	data, _ := os.ReadFile(notebook) // project.CheckNotebook reports the error
+	dir, err := f.python.reader.TempDir()
+	if err != nil {
+		ps.add(err)
+		return notebook
+	}
+	cleared := filepath.Join(dir, filepath.Base(notebook))
+	ps.add(os.WriteFile(cleared, project.WithoutOutputs(data), 0o600))
+	return cleared
 }
 
 var pipMagic = regexp.MustCompile(`(?m)^\s*[%!].*\b(pip3?|conda) install`)

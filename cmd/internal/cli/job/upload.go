@@ -81,10 +81,10 @@ func (l *localFiles) has(name string, file client.LocalFile) bool {
 
 // upload sends the job's wheels and its other large files.
 func (f *workFlags) upload(ctx context.Context, c *client.Client, out io.Writer) error {
-	if err := f.python.upload(ctx, c, out); err != nil {
+	if err := f.local.upload(ctx, c, out); err != nil {
 		return err
 	}
-	return f.local.upload(ctx, c, out)
+	return f.python.upload(ctx, c, out) // last, because it removes the temporary files
 }
 
 // upload sends the large files that the masters lack, and shows its progress on out.
