@@ -32,6 +32,7 @@ const (
 	fetchesFile = ".hearth-fetches"
 
 	maxRecordBytes = maxEntries * fingerprintBytes
+	maxDatasets    = 2000
 )
 
 const fingerprintBytes = 8
@@ -74,9 +75,9 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 		return
 	}
 	defer dir.Close()
-	in, _ := readInputs(dir) // without the record, nothing is an input
+	in, _ := readInputs(context.Background(), dir) // without the record, nothing is an input
 	w := walker{visit: func(name string, st *unix.Stat_t) bool {
-		if in.atLaunch[fingerprintOf(name, st)] {
+		if in.atLaunch[fingerprintOf(name, st)] && !in.isInDataset(name) {
 			_ = work.Root().Unlink(path.Join(rel, name))
 		}
 		return true
@@ -88,6 +89,9 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 type inputs struct {
 	atLaunch map[fingerprint]bool
 	fetches  []fetchEvent // oldest first
+	// datasets are the directories in which Spark has committed a write. Everything in them counts as output, because
+	// the files of an append alone would look like the whole dataset.
+	datasets map[string]bool
 }
 
 type fetchEvent struct {
@@ -95,8 +99,8 @@ type fetchEvent struct {
 	begins bool
 }
 
-func readInputs(dir *os.File) (inputs, error) {
-	in := inputs{atLaunch: map[fingerprint]bool{}}
+func readInputs(ctx context.Context, dir *os.File) (inputs, error) {
+	in := inputs{atLaunch: map[fingerprint]bool{}, datasets: map[string]bool{}}
 	record, err := readRecord(dir, inputsFile)
 	if err != nil {
 		return in, err
@@ -113,6 +117,13 @@ func readInputs(dir *os.File) (inputs, error) {
 			in.fetches = append(in.fetches, fetchEvent{at: time.UnixMilli(ms), begins: kind == "begin"})
 		}
 	}
+	w := walker{visit: func(name string, st *unix.Stat_t) bool {
+		if path.Base(name) == "_SUCCESS" && !in.has(name, st) {
+			in.datasets[path.Dir(name)] = true
+		}
+		return len(in.datasets) < maxDatasets
+	}}
+	w.walk(ctx, dir)
 	return in, nil
 }
 
@@ -125,9 +136,19 @@ func readRecord(dir *os.File, name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, maxRecordBytes))
 }
 
-// has reports whether a file is an unchanged input.
+// has reports whether a file is only an input.
 func (in inputs) has(name string, st *unix.Stat_t) bool {
-	return in.atLaunch[fingerprintOf(name, st)] || in.wasFetching(time.Unix(st.Ctim.Unix()))
+	unchanged := in.atLaunch[fingerprintOf(name, st)] || in.wasFetching(time.Unix(st.Ctim.Unix()))
+	return unchanged && !in.isInDataset(name)
+}
+
+func (in inputs) isInDataset(name string) bool {
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		if in.datasets[dir] {
+			return true
+		}
+	}
+	return false
 }
 
 // wasFetching reports whether a ctime falls within a fetch. Fetches can nest, and the last has no end if the process

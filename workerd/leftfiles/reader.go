@@ -77,7 +77,7 @@ func (r *Reader) list(ctx context.Context, rel, only string) (files []api.JobFil
 		return nil, false, err
 	}
 	defer dir.Close()
-	in, err := readInputs(dir)
+	in, err := readInputs(ctx, dir)
 	if err != nil {
 		return nil, false, err
 	}

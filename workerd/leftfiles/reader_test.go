@@ -89,6 +89,14 @@ func TestSummary_NamesOnlyOutput(t *testing.T) {
 	}
 }
 
+func TestSummary_AnAppendLeavesTheWholeDataset(t *testing.T) {
+	p := launch(t, "mkdir -p t/d=1 read; touch t/d=1/part-0 read/part-0 read/_SUCCESS")
+	p.shell("mkdir t/d=2; touch t/d=2/part-1 t/_SUCCESS")
+	rel, _ := workdir.RefPath(testhost.Ref(0))
+	leftfiles.RemoveInputs(p.work, rel)
+	p.wantSummary("3 files: t/ (3 files)")
+}
+
 func TestSummary_OmitsWhatSparkHasFetched(t *testing.T) {
 	p := launch(t, "")
 	p.shell("touch f")
