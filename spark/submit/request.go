@@ -32,6 +32,9 @@ const (
 	// ProjectProperty is the client's path of a Spark Connect server's project, so that each project gets a server and
 	// a working directory of its own. In /home/ann/shop/./notebooks, Spark's relative paths start in notebooks.
 	ProjectProperty = "spark.hearth.connect.project"
+	// IncludeProperty lists the extra paths of such a project. They too select a server, because the sessions of a
+	// server share its working directory, from which a session without them would remove them.
+	IncludeProperty = "spark.hearth.connect.include"
 	// RetriesProperty is how often a driver that fails runs again.
 	RetriesProperty = "spark.hearth.driver.retries"
 	// RetryDelayProperty is the pause before a driver that has failed is restarted, such as 2m.
@@ -220,7 +223,8 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		switch {
-		case !strings.HasPrefix(key, "spark.hearth."), slices.Contains(known, key), key == ProjectProperty:
+		case !strings.HasPrefix(key, "spark.hearth."), slices.Contains(known, key):
+		case key == ProjectProperty, key == IncludeProperty: // only the CLI sets these
 		case strings.HasSuffix(key, ".schedule"):
 			return fmt.Errorf("%w: %.64q: a schedule is not a property, because it starts no driver now; "+
 				"use `hearth spark submit --schedule`", model.ErrInvalid, key)

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -19,9 +20,7 @@ import (
 
 func TestSimSparkConnect_SavesProperties(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
-			cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open, cfg.Spark.Connect.Servers.Version = true, true, "4.0"
-		}
+		c.Tune = enableConnect
 		c.StartMasters(1)
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
 		wantServer := func(memoryMiB int64, properties ...string) {
@@ -86,6 +85,28 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect start", cmdutil.ExitOK, "cannot start on the current cluster", "spark.executor.memory")
 		wantServer(1024, "spark.executor.memory=500g")
 	})
+}
+
+func TestSimSparkConnect_IncludedPathsSelectAServer(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/large.csv", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = enableConnect
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		for _, flags := range []string{"", " --include large.csv", ""} {
+			s.want("spark connect start --project "+dir+flags, cmdutil.ExitOK)
+		}
+		if got := c.View().CountActiveDrivers(); got != 2 {
+			t.Errorf("got %d servers, want 2", got)
+		}
+	})
+}
+
+func enableConnect(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+	cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open, cfg.Spark.Connect.Servers.Version = true, true, "4.0"
 }
 
 func TestSimSparkConnect_OffByDefault(t *testing.T) {

@@ -257,6 +257,9 @@ func addConnectProject(cmd *cobra.Command, properties map[string]string, python 
 	if current, ok := rules.Find("."); ok && current != "." {
 		properties[submit.ProjectProperty] += "/./" + current
 	}
+	if included := rules.Included(); len(included) > 0 {
+		properties[submit.IncludeProperty] = strings.Join(included, ",")
+	}
 	if archive == "" {
 		warnf(cmd, "the server gets only the project's dependencies; hearth_spark.connect(project=...) sends its files")
 		return nil
