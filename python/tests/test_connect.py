@@ -1,6 +1,7 @@
 import os
 import shutil
 import sys
+import zipfile
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -26,22 +27,41 @@ def test_connect_neither_uses_nor_changes_the_saved_properties(cluster):
     assert [s["properties"] for s in servers if s["default"]] == [["spark.executorEnv.HEARTH_SPARK_VERSION=4.1"]]
 
 
-def test_only_a_change_that_a_query_could_see_needs_a_new_session(monkeypatch, tmp_path):
-    directory = tmp_path / "shop"
-    (directory / "images").mkdir(parents=True)
-    monkeypatch.chdir(directory)
+def write(directory, text, *names):
+    for name in names:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
 
-    def pack(text, *names):
-        for name in names:
-            (directory / name).write_text(text)
-        return Project(directory, shutil.make_archive(tmp_path / "project", "zip", directory))
 
-    first = pack("1", "a.py", "gone.py", "in.csv", "logo.png", "report.ipynb")
-    assert first.differences(pack("2", "report.ipynb", "info.log", "plot.png")) == []
-    (directory / "gone.py").unlink()
-    assert (first.new_edits(), first.new_edits()) == (["gone.py"], [])
-    changed = ["images/new.png", "in.csv", "logo.png", "new.py"]
-    assert first.differences(pack("2", *changed)) == ["gone.py", *changed]
+def pack(directory, left_out=""):
+    archive = directory.with_suffix(".zip")
+    with zipfile.ZipFile(shutil.make_archive(directory, "zip", directory), "a") as packed:
+        packed.writestr(".hearth/left-out", left_out)
+    return archive
+
+
+def test_each_change_that_a_query_could_see_needs_a_new_session(tmp_path):
+    shop = tmp_path / "shop"
+    write(shop, "1", "a.py", "gone.py", "access.log")
+    first = Project(shop, pack(shop))
+    write(shop, "1", "a.py")
+    assert first.differences(Project(shop, pack(shop))) == []
+    (shop / "gone.py").unlink()
+    write(shop, "2", "access.log", "new.png")
+    assert first.differences(Project(shop, pack(shop, "large.csv"))) == ["access.log", "gone.py", "large.csv", "new.png"]
+
+
+def test_a_query_learns_once_of_edits_and_of_new_files_beside_its_input(tmp_path):
+    shop = tmp_path / "shop"
+    write(shop, "1", "early.py", "gone.py", "data/jan.csv", "days/d=1/a.csv")
+    archive = pack(shop, "data/large.csv")
+    write(shop, "2", "early.py", "data/large.csv")
+    os.utime(shop / "early.py", ns=(0, archive.stat().st_mtime_ns + 1))  # while the server was starting
+    project = Project(shop, archive)
+    (shop / "gone.py").unlink()
+    write(shop, "2", "data/feb.csv", "days/d=2/a.csv", "plot.png", "__pycache__/early.pyc")
+    assert project.new_edits() == ["data/feb.csv", "days/d=2/", "early.py", "gone.py"]
+    assert project.new_edits() == []
 
 
 def test_an_error_about_something_local_gets_its_remedy(monkeypatch, tmp_path):

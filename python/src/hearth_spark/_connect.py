@@ -67,7 +67,8 @@ def connect(
     A process has one session. That session and its streaming queries end when it is replaced, or when Python exits.
 
     Args:
-        project: A directory whose modules, files and dependencies your queries and UDFs use.
+        project: A directory whose modules, files and dependencies your queries and UDFs use. If the current directory
+            lies within it, Spark's relative paths start there, so each such directory gets its own server.
         include: Files or directories of the project to send although they are large, or Git ignores them.
         requirements: A requirements file or a `pylock.toml`, for your UDFs.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
@@ -126,6 +127,7 @@ def _connect(request: Request, restart: bool = False) -> SparkSession:
             if not _has_other_python.get(request):
                 return session.spark
             log.info('the server has another Python version; pass python="%s" to start only the right one', OWN_PYTHON)
+            _close()  # if a server must make room for the next one, it should be this one
         return _open(replace(request, python=OWN_PYTHON), restart).spark
 
 
@@ -154,8 +156,7 @@ def _open(request: Request, restart: bool) -> Session:
                 if _is_up_to_date(_current, archive):
                     return _current
                 server = _current.server
-            _current.close()
-            _current = None
+            _close()
         server = server or _start_server(request, archive, command, "--wait")
         check_client(server["connection"]["spark_series"])
         from ._builder import redirect_get_or_create  # only connect() needs PySpark
@@ -166,13 +167,21 @@ def _open(request: Request, restart: bool) -> Session:
     return _current
 
 
+def _close() -> None:
+    global _current
+    if _current is not None:
+        _current.close()
+        _current = None
+
+
 def _is_up_to_date(session: Session, archive: Path) -> bool:
     if session.project is None:
         return True
-    if changed := session.project.differences(Project(session.project.directory, archive)):
+    latest = Project(session.project.directory, archive)
+    if changed := session.project.differences(latest):
         log.info("opening a new session, because of changes to %s", some(changed))
         return False
-    session.project.new_edits()  # these have changed no file's contents
+    session.project = latest  # a file may have been saved without a change
     session.mirror_project()  # another notebook may have sent another version meanwhile
     return True
 

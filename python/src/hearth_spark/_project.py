@@ -1,19 +1,21 @@
 """Compares the versions of a notebook's project."""
 
 import inspect
+import os
+import posixpath
 import sys
 import time
 import warnings
 import zipfile
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 # Python does not record when it imported a module. Notebooks import this package at about the same time.
 IMPORT_TIME = time.time()
 
-# Jupyter and logging rewrite these files while a notebook runs. The last one lists the files that were not sent.
-ALWAYS_CHANGING = (".ipynb", ".log", ".hearth/left-out")
-# A new file of these kinds beside the notebook is a figure that it has saved.
-FIGURES = (".png", ".svg", ".pdf", ".html")
+# This entry of the archive lists the paths that were not sent. Spark refuses to read a directory that lacks one.
+LEFT_OUT = ".hearth/left-out"
 
 
 class Project:
@@ -22,28 +24,51 @@ class Project:
     def __init__(self, directory: Path, archive: Path) -> None:
         self.directory = directory
         with zipfile.ZipFile(archive) as packed:
-            entries = [entry for entry in packed.infolist() if not entry.filename.endswith((*ALWAYS_CHANGING, "/"))]
-        self._checksums = {entry.filename: (entry.CRC, entry.file_size) for entry in entries}
-        self._modified = {name: self._modified_at(name) for name in self._checksums}
+            entries = {entry.filename: (entry.CRC, entry.file_size) for entry in packed.infolist()}
+            self._left_out = set(packed.read(LEFT_OUT).decode().splitlines())
+        del entries[LEFT_OUT]
+        self._checksums = {name: value for name, value in entries.items() if not name.endswith("/")}
+        self._directories = {posixpath.dirname(name.rstrip("/")) for name in entries}
+        self._kinds = {_kind(name) for name in entries}
+        self._known = entries.keys() | self._left_out
+        # The server may have taken minutes to start since the archive was written.
+        packed_at = archive.stat().st_mtime_ns
+        self._modified = {name: min(self._modified_at(name), packed_at) for name in self._checksums}
+        # The archive does not list virtual environments and key files.
+        self._reported = {name for name in self._additions() if self._modified_at(name) <= packed_at}
 
     def differences(self, newer: "Project") -> list[str]:
-        """Returns the files because of which a session with this version cannot stand for a newer one."""
-        names = {name for name, _ in self._checksums.items() ^ newer._checksums.items()}
-        return sorted(name for name in names if not self._is_new_figure(name))
-
-    def _is_new_figure(self, name: str) -> bool:
-        return name not in self._checksums and name.endswith(FIGURES) and (self.directory / name).parent == Path.cwd()
+        """Returns the paths because of which a session with this version cannot stand for a newer one."""
+        changed = {name for name, _ in self._checksums.items() ^ newer._checksums.items()}
+        return sorted(changed | (self._left_out ^ newer._left_out))
 
     def new_edits(self) -> list[str]:
-        """Returns the files that were written or removed since the last call, or since they were packed."""
-        before, self._modified = self._modified, {name: self._modified_at(name) for name in self._modified}
-        return [name for name in before if before[name] != self._modified[name]]
+        """Returns the paths that were written, removed or added since the packing. It returns each only once."""
+        edited = {name for name, before in self._modified.items() if self._modified_at(name) != before}
+        edits = (edited | set(self._additions())) - self._reported
+        self._reported |= edits
+        return sorted(edits)
 
-    def _modified_at(self, name: str) -> int | None:
+    def _additions(self) -> Iterator[str]:
+        """Yields the new entries that a query over their siblings would read, such as feb.csv beside jan.csv."""
+        for directory in self._directories:
+            with suppress(OSError), os.scandir(self.directory / directory) as children:
+                for child in children:
+                    name = posixpath.join(directory, child.name) + ("/" if child.is_dir() else "")
+                    is_hidden = child.name.startswith((".", "_"))  # Spark skips these
+                    if name not in self._known and _kind(name) in self._kinds and not is_hidden:
+                        yield name
+
+    def _modified_at(self, name: str) -> int:
         try:
             return (self.directory / name).stat().st_mtime_ns
         except OSError:
-            return None
+            return 0
+
+
+def _kind(name: str) -> tuple[str, str]:
+    """Returns the parent and the extension of a file, or the parent of a directory and a slash."""
+    return posixpath.dirname(name.rstrip("/")), "/" if name.endswith("/") else posixpath.splitext(name)[1]
 
 
 def some(names: list[str]) -> str:

@@ -120,7 +120,7 @@ class Session:
         if self.project and time.monotonic() >= self._next_edit_check:
             self._next_edit_check = time.monotonic() + EDIT_CHECK_SECONDS
             if edited := self.project.new_edits():
-                log.warning("the cluster has the old version of %s until you call connect() again", some(edited))
+                log.warning("this session lacks your changes to %s until you call connect() again", some(edited))
         result = execute(request, *args, **kwargs)
         if _warned_of_catalog or not _may_create_table(request.plan):
             return result
