@@ -48,7 +48,8 @@ def test_each_change_that_a_query_could_see_needs_a_new_session(tmp_path):
     assert first.differences(Project(shop, pack(shop))) == []
     (shop / "gone.py").unlink()
     write(shop, "2", "access.log", "new.png")
-    assert first.differences(Project(shop, pack(shop, "large.csv"))) == ["access.log", "gone.py", "large.csv", "new.png"]
+    second = Project(shop, pack(shop, "large.csv"))
+    assert first.differences(second) == ["access.log", "gone.py", "large.csv", "new.png"]
 
 
 def test_a_query_learns_once_of_edits_and_of_new_files_beside_its_input(tmp_path):

@@ -98,7 +98,7 @@ func TestHelp_OrderOfFlags(t *testing.T) {
 		firstFlags   []string
 		lastHeadings []string
 	}{
-		{"hearth spark submit", []string{"class", "name", "conf"}, []string{cmdutil.OtherFlags, cmdutil.ConnectionFlags}},
+		{"hearth spark submit", []string{"module", "class", "name", "conf"}, []string{cmdutil.OtherFlags, cmdutil.ConnectionFlags}},
 		{"hearth master", []string{"config", "data-dir"}, []string{cmdutil.OtherFlags, cmdutil.ConnectionFlags}},
 		{"hearth operator audit", []string{"since", "user"}, []string{cmdutil.PlainFlags, cmdutil.ConnectionFlags}},
 	} {

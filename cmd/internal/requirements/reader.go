@@ -64,7 +64,8 @@ func (r *Reader) Read(ctx context.Context, location string) (Environment, error)
 		dir = filepath.Dir(location)
 	}
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
-		return Environment{}, fmt.Errorf("%s is not a requirements file; for a project, use --project %s", location, dir)
+		return Environment{}, fmt.Errorf("%s is not a requirements file; for a project, use --project %s",
+			location, dir)
 	}
 	r.dir = filepath.Dir(location)
 	return r.readFile(ctx, location)
@@ -135,7 +136,8 @@ func (r *Reader) readFile(ctx context.Context, location string) (Environment, er
 		return Environment{Python: model.Python{Requirements: foreignWheel.ReplaceAllString(text, "")}}, nil
 	}
 	if filepath.Ext(location) == ".toml" {
-		return Environment{}, fmt.Errorf("%s is not a pylock.toml; name a requirements file, or use --project", location)
+		return Environment{}, fmt.Errorf("%s is not a pylock.toml; name a requirements file, or use --project",
+			location)
 	}
 	lines, err := requirementsFile{reader: r, location: location, base: r.base}.expand(ctx, text)
 	if err != nil {

@@ -96,7 +96,8 @@ func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 	g := r.page("docs/users/integrations/iceberg.md")
 	g.answer(t, g.block(t, "Store the credentials", "sh"), dbPassword, s3KeyID, s3Key)
 	r.client.write(t, "/home/ann/lake.conf", g.block(t, "Describe the catalog", "properties"))
-	g.wantOutput(t, g.block(t, "Use it in a notebook", "sh"), `^hearth: executors get .*\nhearth: saved for sc:// URLs.*\nstarting driver-\S+\n$`) // and no warning
+	g.wantOutput(t, g.block(t, "Use it in a notebook", "sh"),
+		`^hearth: executors get .*\nhearth: saved for sc:// URLs.*\nstarting driver-\S+\n$`) // and no warning
 	r.startS3(t, "lake")
 	notebook := r.connectClientIn(t, filepath.Join(env, "bin/python"), ann, "")
 	notebook.Eval(t, g.block(t, "Use it in a notebook", "python"))

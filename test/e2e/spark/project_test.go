@@ -96,7 +96,7 @@ raise ValueError(hearth_spark.connect().read.text("../data/orders/2026.csv").cou
 
 		wantMatches(t, r.inProject(t, "~/venv/bin/python -m nbconvert --execute --to notebook --stdout report.ipynb").Succeed(t), "total 9")
 		wantMatches(t, r.inProject(t, projectsGuide(t, section, "sh")).Succeed(t), "total 9")
-		r.inProject(t, "hearth job download report; grep 'total 9' report.out.ipynb").Succeed(t)
+		r.inProject(t, "hearth job download --out . report; grep 'total 9' report.out.ipynb").Succeed(t)
 		wantMatches(t, r.inProject(t, "! hearth spark submit --wait --project . jobs/failing.ipynb 2>&1").Succeed(t),
 			`cell \[1\] of the notebook failed: ValueError: 2`)
 	})

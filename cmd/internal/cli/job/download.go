@@ -44,8 +44,8 @@ or only those at each PATH. The job may still be running. Only its owner may do 
 Workers remove the files after seven days, or sooner if they need the room.
 
 It fetches the files of the latest attempt, from the driver and the executors.
-JOB/N selects one attempt or executor. Links are never fetched, and hidden entries
-such as .env only if a PATH names them.
+JOB/N selects one attempt or executor. Links are never fetched. Hidden entries at the
+top, such as .env, and any .git are fetched only if a PATH names them.
 
 ` + jobArgumentHelp,
 		Example: "  hearth job download train.py\n  hearth job download --out . train.py data/models",
@@ -186,7 +186,8 @@ func listFiles(
 			break
 		}
 		if len(errs) == maxListFailures {
-			return files, errors.Join(append(errs, errors.New("no more executors were asked; select one with JOB/N"))...)
+			errs = append(errs, errors.New("no more executors were asked; select one with JOB/N"))
+			return files, errors.Join(errs...)
 		}
 	}
 	if len(warnings) > 0 && len(errs) == 0 {

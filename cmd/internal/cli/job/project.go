@@ -63,7 +63,7 @@ included directory must be included by its own name.`, project.MaxFileBytes>>20,
 		},
 	}
 	files.Flags().StringArrayVar(&include, "include", nil, includeUsage)
-	out.Bind(files)
+	out.BindList(files)
 	cmd := &cobra.Command{Use: "project", Short: "See what --project would send", Args: cobra.NoArgs}
 	cmd.AddCommand(files)
 	return cmd

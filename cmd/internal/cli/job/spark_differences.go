@@ -31,8 +31,8 @@ func localZone(env []string) string {
 }
 
 // hostVariable matches the variables that describe a machine, for which a job has its own values.
-var hostVariable = regexp.MustCompile(
-	`^(HEARTH_|PYSPARK_|PYTHON|XDG_|LC_)|(^|_)HOME$|^(PATH|PWD|USER|LOGNAME|HOSTNAME|SHELL|TERM|LANG|TMPDIR|VIRTUAL_ENV)$`)
+var hostVariable = regexp.MustCompile(`^(HEARTH_|PYSPARK_|PYTHON|XDG_|LC_)|(^|_)HOME$|` +
+	`^(PATH|PWD|USER|LOGNAME|HOSTNAME|SHELL|TERM|LANG|TMPDIR|VIRTUAL_ENV)$`)
 
 // unpassedVariables warns of the variables that Python code reads and this shell has, but the job will lack.
 func unpassedVariables(code string, env []string, req submit.Request) (warnings []string) {
