@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -58,6 +59,9 @@ func unsentFiles(p *model.ProcessSpec) (paths []string) {
 	}
 	for _, a := range p.Artifacts {
 		sent[a.Name] = true
+	}
+	if sent[projectzip.Name] { // reportLeftOut has named the files that the project lacks
+		return nil
 	}
 	for _, arg := range p.Command.Argv {
 		if _, value, isOption := strings.Cut(arg, "="); isOption {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -21,6 +22,7 @@ func TestPerishable_NamesWhatWillBreak(t *testing.T) {
 	}{
 		"plain":       {model.ProcessSpec{Command: command("/bin/sh", ".", "other.conf")}, []string{"MODE=full"}, ""},
 		"sent file":   {model.ProcessSpec{Command: command("cat", "./job.conf"), Files: []model.File{{Name: "job.conf"}}}, nil, ""},
+		"project":     {model.ProcessSpec{Command: command("cat", "job.conf"), Files: []model.File{{Name: projectzip.Name}}}, nil, ""},
 		"unsent file": {model.ProcessSpec{Command: command("etl", "--conf=job.conf")}, nil, "names job.conf on this machine"},
 		"directory":   {model.ProcessSpec{Command: model.Command{Dir: "/home/ann"}}, nil, "starts in /home/ann"},
 		"copied":      {model.ProcessSpec{}, []string{"SESSION"}, "today's values"},
