@@ -184,6 +184,9 @@ func advice(stderr string) string {
 			"which jobs get only if an operator lists *_proxy and *_PROXY in worker.pass_env"
 	case has("error sending request for url (https://pypi.org/"):
 		return "cannot reach PyPI; an operator can set network.https_proxy, or name a mirror in worker.python_index"
+	case has("/python-build-standalone/"):
+		return "the worker lacks this version of Python and cannot download it; " +
+			"choose another with --python, or have an operator install it"
 	case has("Distribution not found at: file:", "`--find-links` directory"):
 		return "workers must be able to read this path; put it on shared storage, or behind a URL"
 	case has("is incompatible with the current platform"):

@@ -12,6 +12,13 @@ import (
 
 const lock = "# python 3.11\na==1\n"
 
+func TestFailure_NamesTheRemedyForAMissingPython(t *testing.T) {
+	got, _ := Failure("error: Failed to download `https://example.org/python-build-standalone/cpython-3.15.tar.gz`")
+	if !strings.Contains(got, "choose another with --python") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestInstall_SkipsLockedPySparkOnlyForSpark(t *testing.T) {
 	const head, pyspark, other = "lock-version = '1.0'", "\n[[packages]]\nname = \"pyspark\"\n[packages.sdist]\nurl = 'x'", "\n[[packages]]\nname = 'pyspark-x'"
 	for spark, want := range map[string]string{"4.3.0": head + other, "": head + pyspark + other} {
