@@ -15,7 +15,7 @@ import hearth_spark
 from pyspark import SparkConf
 from pyspark.sql import SparkSession
 from pyspark.sql.functions import udf, udtf
-from pyspark.sql.types import StructType
+from pyspark.sql.types import IntegerType, StructType
 from pyspark.sql.udtf import AnalyzeResult
 
 said = io.StringIO()
@@ -86,7 +86,7 @@ def check_builder(spark):
 class OnServer:
     @staticmethod
     def analyze():
-        return AnalyzeResult(StructType().add(versions(), "int"))
+        return AnalyzeResult(StructType().add(versions(), IntegerType()))
 
     def eval(self):
         pass
