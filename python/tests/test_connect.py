@@ -65,6 +65,18 @@ def test_a_query_learns_once_of_edits_and_of_new_files_beside_its_input(tmp_path
     assert project.new_edits() == []
 
 
+def test_a_sessions_own_output_is_no_edit_until_the_user_changes_it(tmp_path):
+    shop = tmp_path / "shop"
+    write(shop, "1", "data/in.csv", "ignored/old.csv")
+    project = Project(shop, pack(shop, "ignored/"))
+    assert (project.lacks_part_of("ignored"), project.lacks_part_of("ignored/new")) == (True, False)
+    write(shop, "1", "out/t/part-0")
+    project.note_fetched("out/t")
+    assert project.new_edits() == project.differences(Project(shop, pack(shop, "ignored/"))) == []
+    shutil.rmtree(shop / "out")
+    assert project.new_edits() == project.differences(Project(shop, pack(shop, "ignored/"))) == ["out/t/"]
+
+
 def test_an_error_about_something_local_gets_its_remedy(monkeypatch, tmp_path):
     (tmp_path / "helpers.py").touch()
     monkeypatch.chdir(tmp_path)

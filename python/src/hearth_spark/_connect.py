@@ -181,6 +181,7 @@ def _is_up_to_date(session: Session, archive: Path) -> bool:
     if changed := session.project.differences(latest):
         log.info("opening a new session, because of changes to %s", some(changed))
         return False
+    latest.continue_from(session.project)
     session.project = latest  # a file may have been saved without a change
     session.mirror_project()  # another notebook may have sent another version meanwhile
     return True

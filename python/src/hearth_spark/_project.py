@@ -34,20 +34,43 @@ class Project:
         # The server may have taken minutes to start since the archive was written.
         packed_at = archive.stat().st_mtime_ns
         self._modified = {name: min(self._modified_at(name), packed_at) for name in self._checksums}
+        # The datasets that the session has written and downloaded, each with the times of its files.
+        self._fetched: dict[str, dict[Path, int]] = {}
         # The archive does not list virtual environments and key files.
         self._reported = {name for name in self._additions() if self._modified_at(name) <= packed_at}
 
     def differences(self, newer: "Project") -> list[str]:
         """Returns the paths because of which a session with this version cannot stand for a newer one."""
         changed = {name for name, _ in self._checksums.items() ^ newer._checksums.items()}
-        return sorted(changed | (self._left_out ^ newer._left_out))
+        return sorted(self._apart_from_output(changed | (self._left_out ^ newer._left_out)))
+
+    def continue_from(self, older: "Project") -> None:
+        """Takes over a session from a version that has no differences."""
+        self._fetched = older._fetched
 
     def new_edits(self) -> list[str]:
         """Returns the paths that were written, removed or added since the packing. It returns each only once."""
         edited = {name for name, before in self._modified.items() if self._modified_at(name) != before}
-        edits = (edited | set(self._additions())) - self._reported
+        edits = self._apart_from_output(edited | set(self._additions())) - self._reported
         self._reported |= edits
         return sorted(edits)
+
+    def note_fetched(self, dataset: str) -> None:
+        """Records that a directory has come from the server, so that its present files are no edits."""
+        self._fetched[dataset + "/"] = self._times_in(dataset)
+
+    def lacks_part_of(self, dataset: str) -> bool:
+        """Reports whether this machine has files of a directory that the server lacks."""
+        is_left_out = any(_overlap(dataset + "/", name) for name in self._left_out if not _is_hidden(name))
+        return is_left_out and dataset + "/" not in self._fetched and bool(self._times_in(dataset))
+
+    def _apart_from_output(self, names: set[str]) -> set[str]:
+        """Replaces the names that belong to a fetched dataset with that dataset, if the user has changed it."""
+        others = {name for name in names if not any(_overlap(name, dataset) for dataset in self._fetched)}
+        return others | {dataset for dataset, times in self._fetched.items() if times != self._times_in(dataset)}
+
+    def _times_in(self, dataset: str) -> dict[Path, int]:
+        return {file: self._modified_at(str(file)) for file in (self.directory / dataset).rglob("*") if file.is_file()}
 
     def _additions(self) -> Iterator[str]:
         """Yields the new entries that a query over their siblings would read, such as feb.csv beside jan.csv."""
@@ -55,8 +78,7 @@ class Project:
             with suppress(OSError), os.scandir(self.directory / directory) as children:
                 for child in children:
                     name = posixpath.join(directory, child.name) + ("/" if child.is_dir() else "")
-                    is_hidden = child.name.startswith((".", "_"))  # Spark skips these
-                    if name not in self._known and _kind(name) in self._kinds and not is_hidden:
+                    if name not in self._known and _kind(name) in self._kinds and not _is_hidden(name):
                         yield name
 
     def _modified_at(self, name: str) -> int:
@@ -64,6 +86,16 @@ class Project:
             return (self.directory / name).stat().st_mtime_ns
         except OSError:
             return 0
+
+
+def _is_hidden(name: str) -> bool:
+    """Reports whether Spark skips a file or directory."""
+    return posixpath.basename(name.rstrip("/")).startswith((".", "_"))
+
+
+def _overlap(a: str, b: str) -> bool:
+    """Reports whether one name lies within the other. That of a directory ends with a slash."""
+    return (a.endswith("/") and b.startswith(a)) or (b.endswith("/") and a.startswith(b))
 
 
 def _kind(name: str) -> tuple[str, str]:

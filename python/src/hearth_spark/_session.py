@@ -8,18 +8,20 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
+from functools import partial, wraps
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import grpc
 from pyspark.errors import PySparkException
 from pyspark.sql import is_remote
 from pyspark.sql.connect.client import ChannelBuilder, SparkConnectClient
 from pyspark.sql.connect.client.retries import DefaultPolicy
+from pyspark.sql.connect.readwriter import DataFrameReader, DataFrameWriter
 from pyspark.sql.connect.session import SparkSession
 from pyspark.sql.functions import udtf
-from pyspark.sql.types import StructType
+from pyspark.sql.types import IntegerType, StructType
 from pyspark.sql.udtf import AnalyzeResult
 
 from ._advice import remedy
@@ -27,6 +29,7 @@ from ._cluster import Cluster
 from ._errors import HearthError
 from ._failover import FailoverChannel
 from ._log import log
+from ._paths import Effect, Paths
 from ._project import Project, some
 
 CHANNEL_OPTIONS = [
@@ -41,7 +44,12 @@ CHANNEL_OPTIONS = [
 # A query looks for edits at most this often, because that visits each file of the project.
 EDIT_CHECK_SECONDS = 1.0
 
+# An overwrite in these formats deletes the earlier files. A table format such as Delta Lake only adds files.
+FILE_FORMATS = ("avro", "csv", "json", "orc", "parquet", "text", "xml")
+
 _warned_of_catalog = False
+
+_sessions: "dict[SparkSession, Session]" = {}  # those that are open
 
 
 class MastersChannelBuilder(ChannelBuilder):
@@ -85,7 +93,7 @@ class Session:
         self._watchdog = _start_watchdog(server, self.spark.session_id)
         atexit.register(self.close)
         try:
-            self._send_first_requests(archive)
+            sees_project = self._send_first_requests(archive)
         except BaseException:  # also Ctrl-C, which must not leave an active session without its project
             self.close()
             raise
@@ -93,27 +101,40 @@ class Session:
         client = self.spark.client
         client._execute_and_fetch = partial(self._execute, client._execute_and_fetch)
         client._handle_error = partial(self._explain, client._handle_error)
+        self.paths = Paths(project, server["job"], cluster.call, sees_project)
+        _sessions[self.spark] = self
 
-    def _send_first_requests(self, archive: Path) -> None:
+    def _send_first_requests(self, archive: Path) -> bool:
+        """Reports whether the server sees the project's own directory."""
         try:
-            self._ping()
+            sees_project: bool = self.spark.conf.get("spark.hearth.seesProject", None) != "false"
             if self.project:  # HearthSessions.java finds the copies of the archive by this name
                 named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
                 self.spark.addArtifact(named.as_uri() + "#" + ".hearth-project", archive=True)
                 self.mirror_project()
         except (PySparkException, grpc.RpcError) as error:
             raise HearthError(f"cannot open a session on {self.server['job']}: {error}") from error
+        return sees_project
 
     def _ping(self) -> None:
         self.spark.conf.get("spark.app.name")
 
     def mirror_project(self) -> None:
         """Makes the server copy this session's project to its working directory."""
-        self._channels.set("hearth-project", self.spark.client._server_session_id)
+        self._tell_server("hearth-project", self.spark.client._server_session_id)
+
+    def note_fetched(self, dataset: str) -> None:
+        """Records on both sides that this machine has a copy of a directory that a query has written."""
+        assert self.project
+        self.project.note_fetched(dataset)
+        self._tell_server("hearth-fetched", quote(dataset))
+
+    def _tell_server(self, header: str, value: str) -> None:
+        self._channels.set(header, value)
         try:
             self._ping()
         finally:
-            self._channels.set("hearth-project", "")
+            self._channels.set(header, "")
 
     def _execute(self, execute: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
         global _warned_of_catalog
@@ -162,7 +183,7 @@ class Session:
         class Probe:
             @staticmethod
             def analyze() -> AnalyzeResult:
-                return AnalyzeResult(StructType().add("id", "int"))
+                return AnalyzeResult(StructType().add("id", IntegerType()))
 
             def eval(self) -> None:
                 pass
@@ -176,6 +197,7 @@ class Session:
     def close(self) -> None:
         """Stops the session, even if its server is gone."""
         atexit.unregister(self.close)
+        _sessions.pop(self.spark, None)
         with self._watchdog:
             self._watchdog.kill()
         vars(self.spark.client).pop("_handle_error", None)
@@ -183,6 +205,58 @@ class Session:
             _release(self.spark.client)
         self.spark.release_session_on_close = False
         self.spark.stop()
+
+
+# All of PySpark's readers and writers of files, such as csv(), end in these two methods.
+_load, _save = DataFrameReader.load, DataFrameWriter.save
+
+
+@wraps(_load)
+def _load_from_project(reader: Any, path: Any = None, *args: Any, **kwargs: Any) -> Any:
+    session = _sessions.get(reader._client)
+    if session and isinstance(path, str):
+        path = session.paths.for_server(path)
+    elif session and isinstance(path, list):
+        path = [session.paths.for_server(each) for each in path]
+    return _load(reader, path, *args, **kwargs)
+
+
+@wraps(_save)
+def _save_to_project(
+    writer: Any, path: Any = None, format: str | None = None, mode: str | None = None, *args: Any, **kwargs: Any
+) -> None:
+    session = _sessions.get(writer._spark)
+    if not session or not isinstance(path, str):
+        _save(writer, path, format, mode, *args, **kwargs)
+        return
+    on_server = session.paths.for_server(path)
+    dataset = session.paths.dataset(on_server)
+    if dataset is None:
+        _save(writer, on_server, format, mode, *args, **kwargs)
+        return
+    effect = _effect(writer, format, mode, kwargs)
+    if session.project and effect is not Effect.REPLACE and session.project.lacks_part_of(dataset):
+        raise HearthError(
+            f"{dataset} was not sent with the project, so this write would leave an incomplete copy on the cluster; "
+            f'add include=["{dataset}"] to connect(), or use shared storage'
+        )
+    _save(writer, on_server, format, mode, *args, **kwargs)
+    if session.paths.fetch(dataset, path, effect):
+        session.note_fetched(dataset)
+
+
+DataFrameReader.load, DataFrameWriter.save = _load_from_project, _save_to_project
+
+
+def _effect(writer: Any, format: str | None, mode: str | None, options: dict[str, Any]) -> Effect:
+    """Takes the arguments of save(), which override what the writer has."""
+    write = writer._write
+    is_overwrite = (mode or write.mode or "").lower() == "overwrite"
+    if not is_overwrite or (format or write.source or "parquet").lower() not in FILE_FORMATS:
+        return Effect.ADD
+    options = {name.lower(): value for name, value in (write.options | options).items()}
+    scope = options.get("partitionoverwritemode") or writer._spark.conf.get("spark.sql.sources.partitionOverwriteMode")
+    return Effect.REPLACE_PARTITIONS if scope.lower() == "dynamic" else Effect.REPLACE
 
 
 def _may_create_table(plan: Any) -> bool:

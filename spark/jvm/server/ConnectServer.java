@@ -97,11 +97,13 @@ public class ConnectServer {
         INTERCEPTORS,
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
     context = createContext(conf);
+    String[] project = conf.get("spark.hearth.connect.project", "").split("/\\./");
+    // If this is false, the Python package translates absolute paths into the project.
+    conf.set("spark.hearth.seesProject", String.valueOf(new File(project[0]).canRead()));
     spark = SparkSession.builder().sparkContext(context).config(conf).getOrCreate();
     // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
     spark.sessionState();
     CatalogWatch.install(spark);
-    String[] project = conf.get("spark.hearth.connect.project", "").split("/\\./");
     if (project.length > 1) { // as on the laptop, relative paths start beside the notebook
       Path directory = new Path(new File(project[1]).getAbsolutePath());
       FileSystem.getLocal(context.hadoopConfiguration()).setWorkingDirectory(directory);
@@ -424,6 +426,10 @@ public class ConnectServer {
       Context.current().addListener(this, ForkJoinPool.commonPool());
       try {
         ConnectServer.useProject(header(headers, "hearth-project"));
+        String dataset = header(headers, "hearth-fetched");
+        if (!dataset.isEmpty()) {
+          ProjectMirror.noteFetched(URLDecoder.decode(dataset, "UTF-8"));
+        }
       } catch (Exception e) {
         String reason = "cannot copy the project to the server's directory: " + e;
         return end(call, Status.FAILED_PRECONDITION.withDescription(reason));

@@ -117,7 +117,9 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 			cmdutil.Size(int64(mib)+1), f.maxSize)
 	default:
 		v.Files, err = download.Save(ctx, c, files, v.Dir, f.force)
-		_, _ = fmt.Fprintf(s.Err, "hearth: saved %s in %s\n", model.Plural(len(v.Files), "file"), v.Dir)
+		if f.output.Format != cmdutil.FormatJSON {
+			_, _ = fmt.Fprintf(s.Err, "hearth: saved %s in %s\n", model.Plural(len(v.Files), "file"), v.Dir)
+		}
 	}
 	if err := errors.Join(listErr, err); err != nil {
 		return err
