@@ -179,7 +179,8 @@ def _is_up_to_date(session: Session, archive: Path) -> bool:
         return True
     latest = Project(session.project.directory, archive)
     if changed := session.project.differences(latest):
-        log.info("opening a new session, because of changes to %s", some(changed))
+        own = [name for name in changed if not name.startswith(".hearth/")]
+        log.info("opening a new session, because of changes to %s", some(own) or "the project's packages")
         return False
     latest.continue_from(session.project)
     session.project = latest  # a file may have been saved without a change

@@ -39,7 +39,15 @@ class ProjectMirror {
     File source = new File(SparkFiles.getRootDirectory(), UUID.fromString(session) + "/" + ARCHIVE);
     Map wanted = new HashMap();
     addChecksums(source, "", wanted);
-    settleFetched(source, wanted, knownSessions.add(session));
+    List leftOut = Files.readAllLines(new File(source, ".hearth/left-out").toPath());
+    for (Object path : leftOut) {
+      // Spark unpacks no empty directory. HearthProjectFileSystem must see an overwrite delete it.
+      String parent = new File((String) path).getParent();
+      if (parent != null) {
+        wanted.put(parent + "/", Long.valueOf(0L));
+      }
+    }
+    settleFetched(leftOut, wanted, knownSessions.add(session));
     boolean changed = !wanted.equals(mirrored);
     for (Object path : mirrored.keySet().toArray()) {
       if (!wanted.containsKey(path)) {
@@ -71,8 +79,7 @@ class ProjectMirror {
    * archive's copy wins, even if the user has deleted it. The server's copy stays if the archive is
    * older than the download or has left the dataset out, or if a later write was not downloaded.
    */
-  private static void settleFetched(File source, Map wanted, boolean isNew) throws IOException {
-    List leftOut = Files.readAllLines(new File(source, ".hearth/left-out").toPath());
+  private static void settleFetched(List leftOut, Map wanted, boolean isNew) throws IOException {
     for (Object key : fetched.keySet().toArray()) {
       String dataset = (String) key;
       removeBelow(dataset, mirrored);
@@ -122,7 +129,6 @@ class ProjectMirror {
       if (file.isFile()) {
         checksums.put(path, Long.valueOf(FileUtils.checksumCRC32(file)));
       } else if (!file.getName().equals("__pycache__")) {
-        checksums.put(path + "/", Long.valueOf(0L)); // it may be empty
         addChecksums(file, path + "/", checksums);
       }
     }
