@@ -152,8 +152,10 @@ public class HearthFileClient implements ExecutorPlugin {
     return Boolean.TRUE.equals(ask("exists", nameInDriver(fs, path)));
   }
 
+  /** The result has the driver's path, because a stream's file sink in Spark 3 records it. */
   public static FileStatus getFileStatus(FileSystem fs, Path path) throws IOException {
-    return convert(fs, path, (HearthFiles.Status) ask("status", nameInDriver(fs, path)));
+    HearthFiles.Status status = (HearthFiles.Status) ask("status", nameInDriver(fs, path));
+    return convert(fs, new Path(null, null, status.path), status);
   }
 
   public static FileStatus getFileLinkStatus(FileSystem fs, Path path) throws IOException {

@@ -191,6 +191,7 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
     private static final long serialVersionUID = 1L;
 
     final String name;
+    final String path;
     final String inode;
     final String permissions;
     final boolean isDirectory;
@@ -205,6 +206,7 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
           (PosixFileAttributes)
               Files.readAttributes(file.toPath(), PosixFileAttributes.class, new LinkOption[0]);
       name = file.getName();
+      path = file.getPath();
       inode = read.fileKey().toString();
       permissions = PosixFilePermissions.toString(read.permissions());
       isDirectory = read.isDirectory();
