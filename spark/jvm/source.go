@@ -38,7 +38,8 @@ func (c Class) layout() (name string, sources []string) {
 		return ".hearth-event-log.java", []string{"driver/HearthEventLog.java"}
 	case ConnectServer:
 		return ".hearth-connect.java", []string{
-			"server/ConnectServer.java", "server/CatalogWatch.java", "server/ProjectMirror.java", "server/Relay.java",
+			"server/ConnectServer.java", "server/CatalogWatch.java", "server/ProjectMirror.java",
+			"server/StreamArtifacts.java", "server/Relay.java",
 		}
 	case HistoryUI:
 		return ".hearth-history.java", []string{"server/HistoryUI.java", "server/Relay.java"}

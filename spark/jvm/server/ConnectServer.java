@@ -104,6 +104,7 @@ public class ConnectServer {
     // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
     spark.sessionState();
     CatalogWatch.install(spark);
+    StreamArtifacts.install(spark);
     if (project.length > 1) { // as on the laptop, relative paths start beside the notebook
       Path directory = new Path(new File(project[1]).getAbsolutePath());
       FileSystem.getLocal(context.hadoopConfiguration()).setWorkingDirectory(directory);

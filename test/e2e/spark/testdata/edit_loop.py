@@ -53,24 +53,29 @@ def want_error(action, text):
         raise AssertionError(f"want an error with {text!r}")
 
 
-def sessions_with_leftovers():
-    """Returns the sessions that have a Python process, a copy of the project or its archive."""
-    found = set()
+def leftovers():
+    """Yields each Python process of a session, copy of the project and archive, after the session's ID."""
     for file in Path("/proc").glob("[0-9]*/environ"):
         with suppress(OSError):
             if str(Path.home()) in os.readlink(file.with_name("cwd")):
-                found |= {v[-36:].decode() for v in file.read_bytes().split(b"\0") if v.startswith(b"SPARK_JOB_ARTIFACT")}
+                for variable in file.read_bytes().split(b"\0"):
+                    if variable.startswith(b"SPARK_JOB_ARTIFACT") and b"default" not in variable:
+                        yield variable[-36:].decode(), file.with_name("cmdline").read_text()
     for parent, directories, files in os.walk(Path.home()):
         if ".hearth-project" in directories and len(Path(parent).name) == 36:
-            found.add(Path(parent).name)
-        found |= {name[8:44] for name in files if name.startswith("project-")}
-    return {session for session in found if "default" not in session}
+            yield Path(parent).name, parent
+        yield from ((name[8:44], f"{parent}/{name}") for name in files if name.startswith("project-"))
 
 
 def await_only(spark):
-    deadline = time.time() + 60
-    while (found := sessions_with_leftovers()) != {spark.client._server_session_id}:
-        assert time.time() < deadline, found
+    deadline, current = time.time() + 60, spark.client._server_session_id
+    while True:
+        found = list(leftovers())
+        # For cached data, Spark clones the current session with its archive.
+        allowed = {Path(what).parts[-3] for session, what in found if session == current and "/archives/" in what}
+        if current in allowed and {session for session, _ in found} <= allowed:
+            return
+        assert time.time() < deadline, (current, found)
         in_udf(spark, versions)  # the executor's exit would clean up too
         time.sleep(1)
 
