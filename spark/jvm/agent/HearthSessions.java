@@ -6,6 +6,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Timer;
 import java.util.TimerTask;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.commons.io.FileUtils;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkEnv;
@@ -41,6 +43,8 @@ public class HearthSessions implements SparkPlugin {
   }
 
   static class OnServer extends Sweeper implements DriverPlugin {
+    private static final Pattern ARCHIVE = Pattern.compile("project-([0-9a-f-]{36})\\.zip");
+
     private SparkContext context;
 
     public Map init(SparkContext context, PluginContext unused) {
@@ -55,9 +59,8 @@ public class HearthSessions implements SparkPlugin {
     }
 
     boolean hasEnded(String session, boolean hasProject) throws Exception {
-      if (hasProject) { // also covers the copy of a session that Spark makes for a stream
-        Object archives = HearthReflection.call(context, "addedArchives");
-        return !listOf(HearthReflection.call(archives, "keySet")).contains(session);
+      if (hasProject) {
+        return !hasArchive(session) || !hasArchive(originOf(session));
       }
       Class service = Class.forName("org.apache.spark.sql.connect.service.SparkConnectService$");
       Object sessions =
@@ -68,6 +71,23 @@ public class HearthSessions implements SparkPlugin {
         }
       }
       return false;
+    }
+
+    private scala.collection.Map archives() {
+      return (scala.collection.Map) HearthReflection.call(context, "addedArchives");
+    }
+
+    private boolean hasArchive(String session) {
+      return archives().contains(session);
+    }
+
+    /**
+     * Returns the session that has sent a session's project. Spark clones a session for a stream or
+     * for cached data, and forgets the clone only after a garbage collection.
+     */
+    private String originOf(String session) {
+      Matcher name = ARCHIVE.matcher(String.valueOf(archives().get(session)));
+      return name.find() ? name.group(1) : session;
     }
 
     public void shutdown() {
