@@ -16,7 +16,9 @@ func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture
 	res = wire.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
 	spec := t.spec
 	if found, err := trydir.Find(spec.Env); err != nil {
-		res.ErrorCode = wire.TaskNoDirectory // only a warning, since the task runs
+		// This is only a warning, since the task runs. It already tells the user to copy files back.
+		res.ErrorCode = wire.TaskNoDirectory
+		x.warnedOfFiles.Store(true)
 	} else if found != "" {
 		spec.Dir = found
 	}
