@@ -60,7 +60,7 @@ public class HearthSessions implements SparkPlugin {
 
     boolean hasEnded(String session, boolean hasProject) throws Exception {
       if (hasProject) {
-        return !hasArchive(session) || !hasArchive(originOf(session));
+        return archivesOf(originOf(session)) == null;
       }
       Class service = Class.forName("org.apache.spark.sql.connect.service.SparkConnectService$");
       Object sessions =
@@ -73,12 +73,14 @@ public class HearthSessions implements SparkPlugin {
       return false;
     }
 
-    private scala.collection.Map archives() {
-      return (scala.collection.Map) HearthReflection.call(context, "addedArchives");
-    }
-
-    private boolean hasArchive(String session) {
-      return archives().contains(session);
+    /** Returns a text with the URLs of a session's archives, or null. */
+    private String archivesOf(String session) {
+      for (Object entry : listOf(HearthReflection.call(context, "addedArchives"))) {
+        if (session.equals(((scala.Tuple2) entry)._1())) {
+          return String.valueOf(((scala.Tuple2) entry)._2());
+        }
+      }
+      return null;
     }
 
     /**
@@ -86,7 +88,7 @@ public class HearthSessions implements SparkPlugin {
      * for cached data, and forgets the clone only after a garbage collection.
      */
     private String originOf(String session) {
-      Matcher name = ARCHIVE.matcher(String.valueOf(archives().get(session)));
+      Matcher name = ARCHIVE.matcher(String.valueOf(archivesOf(session)));
       return name.find() ? name.group(1) : session;
     }
 
