@@ -42,6 +42,15 @@ func (c *Client) UnpurgedWorkers(ctx context.Context, name string) ([]model.Work
 	})
 }
 
+// LinkUser lets the person with a subject at the cluster's OpenID Connect provider sign in as a user, and lets their
+// jobs run under the Unix account of that name. If subject is empty, it is that with which the user has signed in.
+func (c *Client) LinkUser(ctx context.Context, name, subject string) error {
+	return c.mutate(ctx, "link user "+name, c.NewRequestID(),
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
+			return m.LinkUser(ctx, info, name, subject)
+		})
+}
+
 // Tokens lists access tokens.
 func (c *Client) Tokens(ctx context.Context) ([]api.TokenView, error) {
 	return read(ctx, c, "list tokens", func(ctx context.Context, m rpc.MasterClient) ([]api.TokenView, error) {

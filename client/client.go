@@ -172,7 +172,7 @@ func (c *Client) conn(addr string) (*rpc.Conn, error) {
 
 func (c *Client) warnExpiry(left time.Duration) {
 	c.warned.Do(func() {
-		c.log.Warn("the access token expires soon; ask an operator for a new one and run `hearth login`",
+		c.log.Warn("the access token expires soon; run `hearth login`, with single sign-on or an operator's new file",
 			"token", string(model.HashBearer(c.cfg.Token).ID()), "left", left.Round(time.Second).String())
 	})
 }

@@ -69,15 +69,9 @@ func (t *tx) operatorToken() (model.TokenID, bool) {
 	return "", false
 }
 
-// dropExpired removes expired tokens and reports whether there were any. It keeps those from which the
-// secret of a running Spark application is derived.
+// dropExpired removes the expired tokens that are not in use, and reports whether there were any.
 func (t *tx) dropExpired() bool {
-	inUse := map[model.TokenID]bool{}
-	for _, a := range t.jobs.collect(nil) {
-		if inSparkIndex(a) {
-			inUse[model.TokenID(a.Credential)] = true
-		}
-	}
+	inUse := t.tokensInUse()
 	dropped := false
 	for _, tok := range t.tokens.collect(nil) {
 		if tok.Expired(t.tick) && !inUse[tok.ID] {
@@ -86,6 +80,17 @@ func (t *tx) dropExpired() bool {
 		}
 	}
 	return dropped
+}
+
+// tokensInUse returns the tokens from which the secrets of running Spark applications are derived.
+func (t *tx) tokensInUse() map[model.TokenID]bool {
+	inUse := map[model.TokenID]bool{}
+	for _, a := range t.jobs.collect(nil) {
+		if inSparkIndex(a) {
+			inUse[model.TokenID(a.Credential)] = true
+		}
+	}
+	return inUse
 }
 
 func (t *tx) removeToken(id model.TokenID) {

@@ -23,6 +23,7 @@ func (t *tx) removeUser(c *replogv1.Command, p *replogv1.RemoveUser) Result {
 		}
 	}
 	t.deleteSecrets(c, &replogv1.DeleteSecrets{Owner: user, All: true}) // there may be none
+	t.replaceSettings(t.meta.settings.WithoutIdentity(user))
 	t.endGeneration(c, user, max(t.meta.lastGeneration+1, t.wall))
 	for _, w := range t.workers.collect(nil) {
 		t.changed(Change{Kind: ChangeWorker, Worker: w.ID}) // wakes its session

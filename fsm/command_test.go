@@ -130,7 +130,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"register_worker": 30, "leave_worker": 31, "mark_worker": 32, "exclude_worker": 33,
 		"submit_job": 40, "finish_app": 41, "kill_job": 42, "set_targets": 43, "note_app": 44,
 		"create_token": 45, "revoke_token": 46, "record_audit": 47, "remove_user": 48,
-		"set_secret": 80, "delete_secrets": 81,
+		"set_secret": 80, "delete_secrets": 81, "sign_in": 85, "link_user": 86,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "expire_jobs": 55, "preempt": 56,
 		"kill_drivers": 63, "start_user_server": 65,
@@ -197,6 +197,8 @@ func samples() map[string]*replogv1.Command {
 			Name: "bob",
 			Role: "viewer", Hash: hashOf("bob"), LifetimeMs: 60_000, First: true,
 		}}},
+		"sign_in":      signIn("1", "eve", "eve", "a"),
+		"link_user":    linkUser("eve", "1"),
 		"revoke_token": revokeToken(hashOf("ann")),
 		"record_audit": recordAudit(&model.AuditLine{
 			Wall: startWall, Principal: "eve",

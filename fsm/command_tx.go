@@ -253,6 +253,10 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.revokeToken(c, k.RevokeToken)
 	case *replogv1.Command_RemoveUser:
 		return t.removeUser(c, k.RemoveUser)
+	case *replogv1.Command_SignIn:
+		return t.signIn(c, k.SignIn)
+	case *replogv1.Command_LinkUser:
+		return t.linkUser(c, k.LinkUser)
 	case *replogv1.Command_SetSecret:
 		return t.setSecret(c, k.SetSecret)
 	case *replogv1.Command_DeleteSecrets:

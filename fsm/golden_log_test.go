@@ -164,13 +164,21 @@ func appendLine(log []byte, c *replogv1.Command) []byte {
 
 // scriptedLog returns the clusters of a new golden log that random commands do not reach.
 func scriptedLog(t *testing.T) (log []byte) {
-	for _, script := range []func(*world){scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule} {
+	for _, script := range []func(*world){scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule, scriptSignOn} {
 		w := newWorld(t)
 		w.log = &log
 		script(w)
 		log = append(log, '\n')
 	}
 	return log
+}
+
+func scriptSignOn(w *world) {
+	w.must(signIn("1", "ann", "first", "a"))
+	w.must(signIn("1", "ann", "second", "b"))
+	w.must(linkUser("ann", ""))
+	w.must(linkUser("ann", "2"))
+	w.must(removeUser("ann"))
 }
 
 // scriptReservation preempts a whole gang, a driver and a stopping executor for a reservation.

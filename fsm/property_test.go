@@ -333,7 +333,11 @@ func (g gen) rare() *replogv1.Command {
 		first.GetCreateToken().First = true
 		return first
 	case 9:
-		switch g.num("secret command", 0, 4) {
+		switch g.num("secret command", 0, 6) {
+		case 5:
+			return signIn(g.pick("subject", "1", "2"), g.pick("name", "ann", "eve"), g.pick("token", "ann", "a", "b"), g.pick("group", "a", "b"))
+		case 6:
+			return linkUser(g.pick("user", "ann", "eve"), g.pick("subject", "", "1", "2"))
 		case 4:
 			return removeUser(g.pick("user", "ann", "bob", ""))
 		case 2:

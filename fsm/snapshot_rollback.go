@@ -38,10 +38,13 @@ func (v *View) LastEvent() (model.AuditLine, bool) {
 }
 
 // Restored returns the state that replaces v when backup is restored.
-// The cluster keeps its identity, masters, feature level, tokens, groups, secrets and removals. If the backup
-// is from another cluster, this one also takes over that cluster's workers, tokens, groups, secrets and audit log.
+// The cluster keeps its ID, masters, feature level, removals, and its tokens, groups, identities and secrets. If the
+// backup is from another cluster, this one also takes over the last four from it, with its workers and its audit log.
 // Errors wrap model.ErrRejected.
 func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
+	if backup.Cluster().ID != v.Cluster().ID {
+		v = withoutEarlySignIns(v, backup)
+	}
 	now := v.s
 	if need := backup.FeatureLevel(); need > v.FeatureLevel() {
 		return nil, fmt.Errorf("%w: this restore needs feature level %d, but the cluster is at level %d; "+
@@ -62,7 +65,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	switch origin := backup.Cluster().ID; origin {
 	case now.meta.cluster.ID, now.meta.predecessor:
 		t.meta.predecessor = now.meta.predecessor
-		settings.Groups = nil // removed members must not return
+		settings.Groups, settings.Identities = nil, nil // removed members and users must not return
 		t.replaceAudit(now)
 		t.dropTokens(func(*model.Token) bool { return true }) // revoked tokens must not return
 	default:
@@ -73,7 +76,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 			return current || expired
 		})
 	}
-	settings = settings.WithGroupsOf(v.Settings())
+	settings = settings.WithGroupsOf(v.Settings()).WithIdentities(v.Settings().Identities...)
 	if res, ok := checkSettings(&settings); !ok {
 		return nil, fmt.Errorf("%w: cannot add this cluster's groups to the backup: %w", model.ErrRejected, res.Err())
 	}

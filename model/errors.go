@@ -77,6 +77,7 @@ const (
 	RejectCertificate     Rejection = "OTHER_CERTIFICATE"
 	RejectUnknownToken    Rejection = "UNKNOWN_TOKEN"
 	RejectTokenExists     Rejection = "TOKEN_EXISTS"
+	RejectNameTaken       Rejection = "NAME_TAKEN"
 	RejectUnknownSecret   Rejection = "UNKNOWN_SECRET"
 	RejectTooMany         Rejection = "TOO_MANY"
 	RejectAttempt         Rejection = "STALE_ATTEMPT"
@@ -127,7 +128,7 @@ func (e *RejectedError) Unwrap() error {
 		return ErrUnauthenticated
 	case RejectWorkerNotAlive, RejectIncarnation, RejectEvidence, RejectDoesNotFit,
 		RejectOverTarget, RejectOverCores, RejectBlocked, RejectTransition, RejectInitialised, RejectTokenExists,
-		RejectAttempt, RejectGang, RejectQueueInUse, RejectJobActive:
+		RejectAttempt, RejectGang, RejectQueueInUse, RejectJobActive, RejectNameTaken:
 		return ErrConflict
 	case RejectTooMany, RejectQuota:
 		return ErrTooLarge

@@ -97,6 +97,16 @@ func (s Settings) Granted(user string, access Access, work Tenant) bool {
 	})
 }
 
+// GroupsOf returns the names of a user's groups, in order.
+func (s Settings) GroupsOf(user string) (names []string) {
+	for _, g := range s.Groups {
+		if g.has(user) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
 // Lists reports whether q names the user, or one of the user's groups.
 func (s Settings) Lists(q Queue, user string) bool {
 	return slices.Contains(q.Users, user) || slices.ContainsFunc(q.Groups, func(name string) bool {

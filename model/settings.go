@@ -49,6 +49,8 @@ type Settings struct {
 	UserWaitingMiB int64
 	// Groups is sorted by name.
 	Groups []Group
+	// Identities is sorted by user. It has no setting names: only signing in, linking and removing a user change it.
+	Identities []Identity
 
 	// HistoryRetentionMs is how long the history keeps a record, on the cluster clock.
 	HistoryRetentionMs int64
@@ -89,7 +91,7 @@ func (s Settings) Equal(o Settings) bool {
 		s.HistoryServerURL == o.HistoryServerURL
 	spark := s.SparkOverhead == o.SparkOverhead && maps.Equal(s.SparkDefaults, o.SparkDefaults)
 	scheduling := order && placement && drivers && delays
-	tenants := limits && users
+	tenants := limits && users && slices.Equal(s.Identities, o.Identities)
 	return scheduling && tenants && history && spark
 }
 

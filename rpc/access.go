@@ -24,6 +24,11 @@ type AccessService interface {
 	RemoveUser(ctx context.Context, call CallInfo, name string) error
 	// UnpurgedWorkers lists the workers that have not confirmed a user's latest removal, from the local replica.
 	UnpurgedWorkers(ctx context.Context, name string) ([]model.WorkerID, error)
+	// SignIn creates a token for a person whom the calling master has verified. Leader only.
+	SignIn(ctx context.Context, call CallInfo, req wire.SignInRequest) error
+	// LinkUser binds a user to a subject of the OpenID Connect provider. If subject is empty, it confirms the
+	// identity that the user has. Leader only.
+	LinkUser(ctx context.Context, call CallInfo, name, subject string) error
 	// Tokens lists the tokens in the local replica.
 	Tokens(ctx context.Context) ([]api.TokenView, error)
 	// SparkSecret returns the Spark secret of the caller's token.
@@ -64,6 +69,17 @@ func (s *accessServer) RemoveUser(ctx context.Context, in *pb.UserRequest) (*pb.
 func (s *accessServer) UnpurgedWorkers(ctx context.Context, in *pb.UserRequest) (*pb.UnpurgedWorkersResponse, error) {
 	ids, err := s.svc.UnpurgedWorkers(ctx, in.GetName())
 	return &pb.UnpurgedWorkersResponse{Workers: each(ids, func(id model.WorkerID) string { return string(id) })}, err
+}
+
+func (s *accessServer) SignIn(ctx context.Context, in *pb.SignInRequest) (*pb.Empty, error) {
+	return &pb.Empty{}, s.svc.SignIn(ctx, callInfo(ctx), convert.SignInRequestFromProto(in))
+}
+
+func (s *accessServer) LinkUser(ctx context.Context, in *pb.LinkUserRequest) (*pb.Empty, error) {
+	if err := model.ValidTokenName(in.GetName()); err != nil {
+		return nil, err
+	}
+	return &pb.Empty{}, s.svc.LinkUser(ctx, callInfo(ctx), in.GetName(), in.GetSubject())
 }
 
 func (s *accessServer) Tokens(ctx context.Context, _ *pb.Empty) (*pb.TokensResponse, error) {
@@ -122,6 +138,16 @@ func (c *accessClient) RemoveUser(ctx context.Context, call CallInfo, name strin
 func (c *accessClient) UnpurgedWorkers(ctx context.Context, name string) ([]model.WorkerID, error) {
 	out, err := callRead(ctx, c.pb.UnpurgedWorkers, &pb.UserRequest{Name: name})
 	return each(out.GetWorkers(), func(id string) model.WorkerID { return model.WorkerID(id) }), err
+}
+
+func (c *accessClient) SignIn(ctx context.Context, call CallInfo, req wire.SignInRequest) error {
+	_, err := callWrite(withCall(ctx, call), c.pb.SignIn, convert.SignInRequestToProto(req))
+	return err
+}
+
+func (c *accessClient) LinkUser(ctx context.Context, call CallInfo, name, subject string) error {
+	_, err := callWrite(withCall(ctx, call), c.pb.LinkUser, &pb.LinkUserRequest{Name: name, Subject: subject})
+	return err
 }
 
 func (c *accessClient) Tokens(ctx context.Context) ([]api.TokenView, error) {

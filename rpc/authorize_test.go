@@ -103,6 +103,8 @@ Access/UnpurgedWorkers       m         o C
 Access/SparkSecret           m       s o C
 Access/Audit                 m         o C
 Access/RecordAudit           m
+Access/SignIn                m
+Access/LinkUser              m         o C
 Access/SetSecret             m       s o C
 Access/DeleteSecrets         m       s o C
 Access/Secrets               m       s o C

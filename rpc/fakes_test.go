@@ -236,6 +236,10 @@ func (f *fakeServices) CreateToken(context.Context, CallInfo, api.CreateTokenReq
 
 func (f *fakeServices) RevokeToken(context.Context, CallInfo, model.TokenID) error { return nil }
 
+func (f *fakeServices) SignIn(context.Context, CallInfo, wire.SignInRequest) error { return nil }
+
+func (f *fakeServices) LinkUser(context.Context, CallInfo, string, string) error { return nil }
+
 func (f *fakeServices) RemoveUser(context.Context, CallInfo, string) error { return nil }
 
 func (f *fakeServices) UnpurgedWorkers(context.Context, string) ([]model.WorkerID, error) {

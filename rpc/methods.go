@@ -145,6 +145,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Access_RemoveUser_FullMethodName:      {route: proposal, rule: operator},
 		pb.Access_UnpurgedWorkers_FullMethodName: {route: local, rule: operator},
 
+		pb.Access_SignIn_FullMethodName:   {route: proposal, rule: master},
+		pb.Access_LinkUser_FullMethodName: {route: proposal, rule: operator},
+
 		pb.Access_SetSecret_FullMethodName:     {route: leaderWrite, rule: submitter},
 		pb.Access_DeleteSecrets_FullMethodName: {route: proposal, rule: submitter},
 		pb.Access_Secrets_FullMethodName:       {route: leaderRead, rule: submitter},

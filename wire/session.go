@@ -127,6 +127,8 @@ type LaunchRequest struct {
 	Owner string
 	// Generation is that of the latest model.Removal of Owner, or 0.
 	Generation int64
+	// OwnerUnlinked forbids the Unix account named Owner, which may be somebody else's; see model.Identity.Linked.
+	OwnerUnlinked bool
 	// SparkSecret is the process's spark.authenticate.secret. If it is empty, the worker's own applies.
 	SparkSecret model.Secret
 	// OverheadMiB is the part of MemoryMiB that a Spark process is allocated besides its heap.

@@ -820,6 +820,12 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 				modelSettings.Groups[k] = pReplogv1GroupToModelGroup((*source).Groups[k])
 			}
 		}
+		if (*source).Identities != nil {
+			modelSettings.Identities = make([]model.Identity, len((*source).Identities))
+			for l := 0; l < len((*source).Identities); l++ {
+				modelSettings.Identities[l] = pReplogv1IdentityToModelIdentity((*source).Identities[l])
+			}
+		}
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt64((*source).HistoryMaxRecords)
 		modelSettings.HistoryServerURL = (*source).HistoryServerUrl
@@ -868,6 +874,12 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	replogv1Settings.HistoryServerUrl = source.HistoryServerURL
 	replogv1Settings.SparkOverhead = source.SparkOverhead
 	replogv1Settings.SparkDefaults = encodeLabels(source.SparkDefaults)
+	if source.Identities != nil {
+		replogv1Settings.Identities = make([]*v1.Identity, len(source.Identities))
+		for l := 0; l < len(source.Identities); l++ {
+			replogv1Settings.Identities[l] = modelIdentityToPReplogv1Identity(source.Identities[l])
+		}
+	}
 	return &replogv1Settings
 }
 
@@ -1280,6 +1292,15 @@ func modelHoldToPReplogv1Hold(source model.Hold) *v1.Hold {
 	replogv1Hold.UntilTick = source.UntilTick
 	replogv1Hold.ReservedTick = source.ReservedTick
 	return &replogv1Hold
+}
+
+func modelIdentityToPReplogv1Identity(source model.Identity) *v1.Identity {
+	var replogv1Identity v1.Identity
+	replogv1Identity.User = source.User
+	replogv1Identity.Issuer = source.Issuer
+	replogv1Identity.Subject = source.Subject
+	replogv1Identity.Linked = source.Linked
+	return &replogv1Identity
 }
 
 func modelJobEventToPReplogv1JobEvent(source model.JobEvent) *v1.JobEvent {
@@ -1789,6 +1810,17 @@ func pReplogv1HoldToModelHold(source *v1.Hold) model.Hold {
 		modelHold.ReservedTick = (*source).ReservedTick
 	}
 	return modelHold
+}
+
+func pReplogv1IdentityToModelIdentity(source *v1.Identity) model.Identity {
+	var modelIdentity model.Identity
+	if source != nil {
+		modelIdentity.User = (*source).User
+		modelIdentity.Issuer = (*source).Issuer
+		modelIdentity.Subject = (*source).Subject
+		modelIdentity.Linked = (*source).Linked
+	}
+	return modelIdentity
 }
 
 func pReplogv1JobEventToModelJobEvent(source *v1.JobEvent) model.JobEvent {

@@ -25,7 +25,8 @@ type AccessService struct {
 	Committer *Committer
 	Leader    Leader
 	Policy    *acl.Policy
-	SparkTLS  bool // Spark RPC uses TLS
+	SparkTLS  bool   // Spark RPC uses TLS
+	Issuer    string // of single sign-on, or empty if it is off
 }
 
 var _ rpc.AccessService = (*AccessService)(nil)
@@ -47,6 +48,37 @@ func (s *AccessService) RevokeToken(ctx context.Context, call rpc.CallInfo, id m
 func (s *AccessService) RemoveUser(ctx context.Context, call rpc.CallInfo, name string) error {
 	remove := &replogv1.Command_RemoveUser{RemoveUser: &replogv1.RemoveUser{Name: name}}
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: remove})
+	return err
+}
+
+var errNoIssuer = fmt.Errorf("%w: single sign-on is off on the leader: set oidc.issuer on all masters",
+	model.ErrRejected)
+
+// SignIn commits a sign-in that a master has verified.
+func (s *AccessService) SignIn(ctx context.Context, call rpc.CallInfo, req wire.SignInRequest) error {
+	// This also protects a cluster without TLS, where anybody can call as a master, because it cannot have an issuer.
+	if s.Issuer == "" {
+		return errNoIssuer
+	}
+	if req.Issuer != s.Issuer {
+		return fmt.Errorf("%w: the leader has the issuer %s, not %.255s: set the same oidc.issuer on all masters",
+			model.ErrRejected, s.Issuer, req.Issuer)
+	}
+	signIn := &replogv1.Command_SignIn{SignIn: &replogv1.SignIn{
+		Issuer: req.Issuer, Subject: req.Subject, Name: req.Name, Role: string(req.Role), Hash: req.Hash,
+		LifetimeMs: req.LifetimeMs, MemberOf: req.MemberOf, NotMemberOf: req.NotMemberOf, From: req.From,
+	}}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: signIn})
+	return err
+}
+
+// LinkUser commits the identity of a user.
+func (s *AccessService) LinkUser(ctx context.Context, call rpc.CallInfo, name, subject string) error {
+	if s.Issuer == "" && subject != "" {
+		return errNoIssuer
+	}
+	link := &replogv1.Command_LinkUser{LinkUser: &replogv1.LinkUser{Name: name, Issuer: s.Issuer, Subject: subject}}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: link})
 	return err
 }
 

@@ -237,12 +237,7 @@ func (s *WebSource) Submission(who api.Reader, req api.SubmissionRequest) (api.S
 // Account returns an authenticated user's limit, groups and Spark Connect server.
 func (s *WebSource) Account(user string) web.Account {
 	v := s.View()
-	account := web.Account{Limit: v.Settings().UserLimit(user)}
-	for _, group := range v.Settings().Groups {
-		if slices.Contains(group.Members, user) {
-			account.Groups = append(account.Groups, group.Name)
-		}
-	}
+	account := web.Account{Limit: v.Settings().UserLimit(user), Groups: v.Settings().GroupsOf(user)}
 	for _, server := range v.ConnectServers(model.QualifiedName(user, true)) {
 		if server.Driver != "" {
 			account.ConnectServers = append(account.ConnectServers, server.Driver)

@@ -136,7 +136,7 @@ var (
 		"run `hearth login`, or save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE",
 		model.ErrUnauthenticated)
 	errBadToken = fmt.Errorf("%w: unknown token: it was revoked, has expired, or belongs to another cluster; "+
-		"ask an operator for a new login", model.ErrUnauthenticated)
+		"run `hearth login` again for single sign-on, or ask an operator for a new login", model.ErrUnauthenticated)
 	errNoDrivers = fmt.Errorf("%w: this server does not accept driver certificates", model.ErrUnauthenticated)
 	errSpoofed   = fmt.Errorf("%w: only masters may forward calls", model.ErrRejected)
 )

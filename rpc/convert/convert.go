@@ -160,6 +160,8 @@ type Converters interface {
 
 	// Access service.
 
+	SignInRequestToProto(wire.SignInRequest) *pb.SignInRequest
+	SignInRequestFromProto(*pb.SignInRequest) wire.SignInRequest
 	RecordAuditRequestToProto(wire.RecordAuditRequest) *pb.RecordAuditRequest
 	RecordAuditRequestFromProto(*pb.RecordAuditRequest) wire.RecordAuditRequest
 	AuditResponseToProto(api.AuditResponse) *pb.AuditResponse

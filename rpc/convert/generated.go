@@ -1325,6 +1325,7 @@ func LaunchRequestFromProto(source *v1.LaunchRequest) wire.LaunchRequest {
 		wireLaunchRequest.StopIfIsolated = (*source).StopIfIsolated
 		wireLaunchRequest.Owner = (*source).Owner
 		wireLaunchRequest.Generation = (*source).Generation
+		wireLaunchRequest.OwnerUnlinked = (*source).OwnerUnlinked
 		wireLaunchRequest.SparkSecret = model.Secret((*source).SparkSecret)
 		wireLaunchRequest.OverheadMiB = (*source).OverheadMib
 		wireLaunchRequest.HeapLimitMiB = (*source).HeapLimitMib
@@ -1354,6 +1355,7 @@ func LaunchRequestToProto(source wire.LaunchRequest) *v1.LaunchRequest {
 	clusterv1LaunchRequest.HeapLimitMib = source.HeapLimitMiB
 	clusterv1LaunchRequest.Generation = source.Generation
 	clusterv1LaunchRequest.FullHeapMib = source.FullHeapMiB
+	clusterv1LaunchRequest.OwnerUnlinked = source.OwnerUnlinked
 	return &clusterv1LaunchRequest
 }
 
@@ -2074,6 +2076,12 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 				modelSettings.Groups[k] = pClusterv1GroupToModelGroup((*source).Groups[k])
 			}
 		}
+		if (*source).Identities != nil {
+			modelSettings.Identities = make([]model.Identity, len((*source).Identities))
+			for l := 0; l < len((*source).Identities); l++ {
+				modelSettings.Identities[l] = pClusterv1IdentityToModelIdentity((*source).Identities[l])
+			}
+		}
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt((*source).HistoryMaxRecords)
 		modelSettings.HistoryServerURL = (*source).HistoryServerUrl
@@ -2122,7 +2130,43 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	clusterv1SettingsView.HistoryServerUrl = source.HistoryServerURL
 	clusterv1SettingsView.SparkOverhead = source.SparkOverhead
 	clusterv1SettingsView.SparkDefaults = source.SparkDefaults
+	if source.Identities != nil {
+		clusterv1SettingsView.Identities = make([]*v1.Identity, len(source.Identities))
+		for l := 0; l < len(source.Identities); l++ {
+			clusterv1SettingsView.Identities[l] = modelIdentityToPClusterv1Identity(source.Identities[l])
+		}
+	}
 	return &clusterv1SettingsView
+}
+
+func SignInRequestFromProto(source *v1.SignInRequest) wire.SignInRequest {
+	var wireSignInRequest wire.SignInRequest
+	if source != nil {
+		wireSignInRequest.Issuer = (*source).Issuer
+		wireSignInRequest.Subject = (*source).Subject
+		wireSignInRequest.Name = (*source).Name
+		wireSignInRequest.Role = model.Role((*source).Role)
+		wireSignInRequest.Hash = (*source).Hash
+		wireSignInRequest.LifetimeMs = (*source).LifetimeMs
+		wireSignInRequest.MemberOf = (*source).MemberOf
+		wireSignInRequest.NotMemberOf = (*source).NotMemberOf
+		wireSignInRequest.From = (*source).From
+	}
+	return wireSignInRequest
+}
+
+func SignInRequestToProto(source wire.SignInRequest) *v1.SignInRequest {
+	var clusterv1SignInRequest v1.SignInRequest
+	clusterv1SignInRequest.Issuer = source.Issuer
+	clusterv1SignInRequest.Subject = source.Subject
+	clusterv1SignInRequest.Name = source.Name
+	clusterv1SignInRequest.Role = string(source.Role)
+	clusterv1SignInRequest.Hash = source.Hash
+	clusterv1SignInRequest.LifetimeMs = source.LifetimeMs
+	clusterv1SignInRequest.MemberOf = source.MemberOf
+	clusterv1SignInRequest.NotMemberOf = source.NotMemberOf
+	clusterv1SignInRequest.From = source.From
+	return &clusterv1SignInRequest
 }
 
 func StalenessFromProto(source *v1.StalenessView) api.Staleness {
@@ -3142,6 +3186,15 @@ func modelGroupToPClusterv1Group(source model.Group) *v1.Group {
 	return &clusterv1Group
 }
 
+func modelIdentityToPClusterv1Identity(source model.Identity) *v1.Identity {
+	var clusterv1Identity v1.Identity
+	clusterv1Identity.User = source.User
+	clusterv1Identity.Issuer = source.Issuer
+	clusterv1Identity.Subject = source.Subject
+	clusterv1Identity.Linked = source.Linked
+	return &clusterv1Identity
+}
+
 func modelJobIDToString(source model.JobID) string {
 	return string(source)
 }
@@ -3618,6 +3671,17 @@ func pClusterv1HeartbeatToPWireHeartbeat(source *v1.Heartbeat) *wire.Heartbeat {
 		pWireHeartbeat = &wireHeartbeat
 	}
 	return pWireHeartbeat
+}
+
+func pClusterv1IdentityToModelIdentity(source *v1.Identity) model.Identity {
+	var modelIdentity model.Identity
+	if source != nil {
+		modelIdentity.User = (*source).User
+		modelIdentity.Issuer = (*source).Issuer
+		modelIdentity.Subject = (*source).Subject
+		modelIdentity.Linked = (*source).Linked
+	}
+	return modelIdentity
 }
 
 func pClusterv1LaunchSpecToWireLaunchSpec(source *v1.LaunchSpec) wire.LaunchSpec {

@@ -143,9 +143,9 @@ func grpcEntries() []entry {
 		"Cluster.FinalizeUpgrade", "Cluster.ChangeGossipKeys", "Cluster.KillDrivers",
 		"Webhooks.SetWebhook", "Webhooks.DeleteWebhook", "Webhooks.TestWebhook",
 		"Access.CreateToken", "Access.RevokeToken", "Access.Tokens", "Access.Audit", "Access.RemoveUser", "Access.UnpurgedWorkers",
-		"Access.RekeySecrets", "Snapshots.SaveSnapshot", "Snapshots.RestoreSnapshot",
+		"Access.LinkUser", "Access.RekeySecrets", "Snapshots.SaveSnapshot", "Snapshots.RestoreSnapshot",
 		// For masters and workers.
-		"UserServers.StartHistoryServer", "UserServers.ReadEventLog", "Access.RecordAudit", "Access.ProcessSecrets",
+		"UserServers.StartHistoryServer", "UserServers.ReadEventLog", "Access.RecordAudit", "Access.SignIn", "Access.ProcessSecrets",
 		"Uploads.Download", "Uploads.ReplicateUpload", "Uploads.ReadUpload", "WorkerSessions.Session",
 		"Archive.ArchiveLogs", "Archive.PutObjects", "Archive.GetObject", "Archive.ListObjects", "Archive.ListChanges",
 		"Peer.Promise", "Peer.PeerStats", "Peer.ReportHash", "Peer.LeaderGone", "Peer.Authenticate", "Peer.Samples", "Peer.Series",

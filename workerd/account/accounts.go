@@ -180,7 +180,7 @@ func (a *Accounts) For(ctx context.Context, owner string) (*Account, error) {
 // account, because its executors share files. appUID returns the owner of those files, or -1 if there are none.
 func (a *Accounts) ForApp(ctx context.Context, owner string, appUID func() int) (*Account, error) {
 	user, err := a.For(ctx, owner)
-	if user == nil || user.allocated || user == a.jobs {
+	if !a.IsPersonal(user) {
 		return user, err
 	}
 	uid := appUID()
@@ -190,6 +190,10 @@ func (a *Accounts) ForApp(ctx context.Context, owner string, appUID func() int) 
 	}
 	return user, nil
 }
+
+// IsPersonal reports whether a result of For is the owner's account from the name service, rather than an allocated or
+// a shared account.
+func (a *Accounts) IsPersonal(u *Account) bool { return u != nil && !u.allocated && u != a.jobs }
 
 // resolveOwner looks up or allocates an owner's account, without the cache, and checks that work may run under it.
 func (a *Accounts) resolveOwner(ctx context.Context, owner string) (*Account, error) {

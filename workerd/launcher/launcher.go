@@ -116,13 +116,19 @@ func (l *Launcher) command(lr *wire.LaunchRequest, user *account.Account, dir st
 
 // Account returns the account for lr; see account.Accounts.ForApp.
 func (l *Launcher) Account(ctx context.Context, lr *wire.LaunchRequest) (*account.Account, error) {
-	return l.Accounts.ForApp(ctx, lr.Owner, func() int {
+	user, err := l.Accounts.ForApp(ctx, lr.Owner, func() int {
 		scratch, err := l.Dir.Root().Lstat(filepath.Join(string(lr.Ref.Job), workdir.ScratchDir))
 		if err != nil {
 			return -1
 		}
 		return jobfile.UID(scratch)
 	})
+	if lr.OwnerUnlinked && l.Accounts.IsPersonal(user) {
+		return nil, fmt.Errorf("cannot run work as %q: %w: this host has a Unix account of that name, and single "+
+			"sign-on cannot tell whether it is yours; if it is, ask an operator to run `hearth user link %[1]s`",
+			lr.Owner, account.ErrRefused)
+	}
+	return user, err
 }
 
 // Prepare creates the executor's directory and files and returns the request for the supervisor.

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/support/testhost"
 	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/proclog"
 )
@@ -87,6 +88,17 @@ func TestLauncher_ApplicationKeepsAllocatedUID(t *testing.T) {
 		if err != nil || u.UID != want {
 			t.Errorf("application %d: got %+v (%v), want UID %d", app, u, err, want)
 		}
+	}
+}
+
+func TestLauncher_UnlinkedOwnerGetsNoUnixAccount(t *testing.T) {
+	l := testhost.New(t).Launcher()
+	u, err := l.Account(t.Context(), &wire.LaunchRequest{Ref: testhost.Ref(1), Owner: "ann", OwnerUnlinked: true})
+	if u != nil || !errors.Is(err, account.ErrRefused) || !strings.Contains(err.Error(), "hearth user link ann") {
+		t.Errorf("ann has an account: got %+v (%v), want a refusal that names the fix", u, err)
+	}
+	if _, err := l.Account(t.Context(), &wire.LaunchRequest{Ref: testhost.Ref(1), Owner: "carol", OwnerUnlinked: true}); err != nil {
+		t.Errorf("carol has no account: %v", err)
 	}
 }
 

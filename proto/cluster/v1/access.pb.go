@@ -181,6 +181,168 @@ func (x *UserRequest) GetName() string {
 	return ""
 }
 
+// wire.SignInRequest documents the fields.
+type SignInRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Issuer        string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Role          string                 `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
+	Hash          []byte                 `protobuf:"bytes,5,opt,name=hash,proto3" json:"hash,omitempty"`
+	LifetimeMs    int64                  `protobuf:"varint,6,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
+	MemberOf      []string               `protobuf:"bytes,7,rep,name=member_of,json=memberOf,proto3" json:"member_of,omitempty"`
+	NotMemberOf   []string               `protobuf:"bytes,8,rep,name=not_member_of,json=notMemberOf,proto3" json:"not_member_of,omitempty"`
+	From          string                 `protobuf:"bytes,9,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInRequest) Reset() {
+	*x = SignInRequest{}
+	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInRequest) ProtoMessage() {}
+
+func (x *SignInRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInRequest.ProtoReflect.Descriptor instead.
+func (*SignInRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SignInRequest) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *SignInRequest) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *SignInRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SignInRequest) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *SignInRequest) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *SignInRequest) GetLifetimeMs() int64 {
+	if x != nil {
+		return x.LifetimeMs
+	}
+	return 0
+}
+
+func (x *SignInRequest) GetMemberOf() []string {
+	if x != nil {
+		return x.MemberOf
+	}
+	return nil
+}
+
+func (x *SignInRequest) GetNotMemberOf() []string {
+	if x != nil {
+		return x.NotMemberOf
+	}
+	return nil
+}
+
+func (x *SignInRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+type LinkUserRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The provider's ID of the person, at most 255 bytes. Default: that with which the user has signed in.
+	Subject       string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkUserRequest) Reset() {
+	*x = LinkUserRequest{}
+	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkUserRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkUserRequest) ProtoMessage() {}
+
+func (x *LinkUserRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkUserRequest.ProtoReflect.Descriptor instead.
+func (*LinkUserRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LinkUserRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LinkUserRequest) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
 type UnpurgedWorkersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Workers       []string               `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
@@ -190,7 +352,7 @@ type UnpurgedWorkersResponse struct {
 
 func (x *UnpurgedWorkersResponse) Reset() {
 	*x = UnpurgedWorkersResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	mi := &file_cluster_v1_access_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -202,7 +364,7 @@ func (x *UnpurgedWorkersResponse) String() string {
 func (*UnpurgedWorkersResponse) ProtoMessage() {}
 
 func (x *UnpurgedWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	mi := &file_cluster_v1_access_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -215,7 +377,7 @@ func (x *UnpurgedWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnpurgedWorkersResponse.ProtoReflect.Descriptor instead.
 func (*UnpurgedWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UnpurgedWorkersResponse) GetWorkers() []string {
@@ -234,7 +396,7 @@ type TokensResponse struct {
 
 func (x *TokensResponse) Reset() {
 	*x = TokensResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	mi := &file_cluster_v1_access_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -246,7 +408,7 @@ func (x *TokensResponse) String() string {
 func (*TokensResponse) ProtoMessage() {}
 
 func (x *TokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	mi := &file_cluster_v1_access_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -259,7 +421,7 @@ func (x *TokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokensResponse.ProtoReflect.Descriptor instead.
 func (*TokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TokensResponse) GetTokens() []*TokenView {
@@ -285,7 +447,7 @@ type TokenView struct {
 
 func (x *TokenView) Reset() {
 	*x = TokenView{}
-	mi := &file_cluster_v1_access_proto_msgTypes[5]
+	mi := &file_cluster_v1_access_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -297,7 +459,7 @@ func (x *TokenView) String() string {
 func (*TokenView) ProtoMessage() {}
 
 func (x *TokenView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[5]
+	mi := &file_cluster_v1_access_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -310,7 +472,7 @@ func (x *TokenView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenView.ProtoReflect.Descriptor instead.
 func (*TokenView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TokenView) GetId() string {
@@ -381,7 +543,7 @@ type SparkSecretResponse struct {
 
 func (x *SparkSecretResponse) Reset() {
 	*x = SparkSecretResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[6]
+	mi := &file_cluster_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -393,7 +555,7 @@ func (x *SparkSecretResponse) String() string {
 func (*SparkSecretResponse) ProtoMessage() {}
 
 func (x *SparkSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[6]
+	mi := &file_cluster_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -406,7 +568,7 @@ func (x *SparkSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSecretResponse.ProtoReflect.Descriptor instead.
 func (*SparkSecretResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SparkSecretResponse) GetSecret() string {
@@ -437,7 +599,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[7]
+	mi := &file_cluster_v1_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -449,7 +611,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[7]
+	mi := &file_cluster_v1_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -462,7 +624,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AuditRequest) GetSinceUnixMs() int64 {
@@ -511,7 +673,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[8]
+	mi := &file_cluster_v1_access_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +685,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[8]
+	mi := &file_cluster_v1_access_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +698,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AuditResponse) GetLines() []*AuditLine {
@@ -571,7 +733,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_cluster_v1_access_proto_msgTypes[9]
+	mi := &file_cluster_v1_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +745,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[9]
+	mi := &file_cluster_v1_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +758,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -679,7 +841,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[10]
+	mi := &file_cluster_v1_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -691,7 +853,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[10]
+	mi := &file_cluster_v1_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -704,7 +866,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RecordAuditRequest) GetMaster() string {
@@ -732,7 +894,7 @@ type SetSecretRequest struct {
 
 func (x *SetSecretRequest) Reset() {
 	*x = SetSecretRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[11]
+	mi := &file_cluster_v1_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +906,7 @@ func (x *SetSecretRequest) String() string {
 func (*SetSecretRequest) ProtoMessage() {}
 
 func (x *SetSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[11]
+	mi := &file_cluster_v1_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +919,7 @@ func (x *SetSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSecretRequest.ProtoReflect.Descriptor instead.
 func (*SetSecretRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetSecretRequest) GetName() string {
@@ -785,7 +947,7 @@ type DeleteSecretsRequest struct {
 
 func (x *DeleteSecretsRequest) Reset() {
 	*x = DeleteSecretsRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[12]
+	mi := &file_cluster_v1_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +959,7 @@ func (x *DeleteSecretsRequest) String() string {
 func (*DeleteSecretsRequest) ProtoMessage() {}
 
 func (x *DeleteSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[12]
+	mi := &file_cluster_v1_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +972,7 @@ func (x *DeleteSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteSecretsRequest) GetUser() string {
@@ -837,7 +999,7 @@ type SecretsResponse struct {
 
 func (x *SecretsResponse) Reset() {
 	*x = SecretsResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[13]
+	mi := &file_cluster_v1_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +1011,7 @@ func (x *SecretsResponse) String() string {
 func (*SecretsResponse) ProtoMessage() {}
 
 func (x *SecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[13]
+	mi := &file_cluster_v1_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +1024,7 @@ func (x *SecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsResponse.ProtoReflect.Descriptor instead.
 func (*SecretsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SecretsResponse) GetSecrets() []*SecretView {
@@ -891,7 +1053,7 @@ type SecretView struct {
 
 func (x *SecretView) Reset() {
 	*x = SecretView{}
-	mi := &file_cluster_v1_access_proto_msgTypes[14]
+	mi := &file_cluster_v1_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1065,7 @@ func (x *SecretView) String() string {
 func (*SecretView) ProtoMessage() {}
 
 func (x *SecretView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[14]
+	mi := &file_cluster_v1_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1078,7 @@ func (x *SecretView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretView.ProtoReflect.Descriptor instead.
 func (*SecretView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SecretView) GetUser() string {
@@ -956,7 +1118,7 @@ type RekeySecretsResponse struct {
 
 func (x *RekeySecretsResponse) Reset() {
 	*x = RekeySecretsResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[15]
+	mi := &file_cluster_v1_access_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1130,7 @@ func (x *RekeySecretsResponse) String() string {
 func (*RekeySecretsResponse) ProtoMessage() {}
 
 func (x *RekeySecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[15]
+	mi := &file_cluster_v1_access_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1143,7 @@ func (x *RekeySecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RekeySecretsResponse.ProtoReflect.Descriptor instead.
 func (*RekeySecretsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RekeySecretsResponse) GetKeyId() string {
@@ -1002,7 +1164,7 @@ type ProcessSecretsRequest struct {
 
 func (x *ProcessSecretsRequest) Reset() {
 	*x = ProcessSecretsRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[16]
+	mi := &file_cluster_v1_access_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1176,7 @@ func (x *ProcessSecretsRequest) String() string {
 func (*ProcessSecretsRequest) ProtoMessage() {}
 
 func (x *ProcessSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[16]
+	mi := &file_cluster_v1_access_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1189,7 @@ func (x *ProcessSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ProcessSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProcessSecretsRequest) GetRef() *ExecutorRef {
@@ -1054,7 +1216,7 @@ type ProcessSecretsResponse struct {
 
 func (x *ProcessSecretsResponse) Reset() {
 	*x = ProcessSecretsResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[17]
+	mi := &file_cluster_v1_access_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1228,7 @@ func (x *ProcessSecretsResponse) String() string {
 func (*ProcessSecretsResponse) ProtoMessage() {}
 
 func (x *ProcessSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[17]
+	mi := &file_cluster_v1_access_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1241,7 @@ func (x *ProcessSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ProcessSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ProcessSecretsResponse) GetValues() map[string][]byte {
@@ -1103,7 +1265,21 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"!\n" +
 	"\vUserRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"3\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xf3\x01\n" +
+	"\rSignInRequest\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
+	"\x04role\x18\x04 \x01(\tR\x04role\x12\x12\n" +
+	"\x04hash\x18\x05 \x01(\fR\x04hash\x12\x1f\n" +
+	"\vlifetime_ms\x18\x06 \x01(\x03R\n" +
+	"lifetimeMs\x12\x1b\n" +
+	"\tmember_of\x18\a \x03(\tR\bmemberOf\x12\"\n" +
+	"\rnot_member_of\x18\b \x03(\tR\vnotMemberOf\x12\x12\n" +
+	"\x04from\x18\t \x01(\tR\x04from\"?\n" +
+	"\x0fLinkUserRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\"3\n" +
 	"\x17UnpurgedWorkersResponse\x12\x18\n" +
 	"\aworkers\x18\x01 \x03(\tR\aworkers\"F\n" +
 	"\x0eTokensResponse\x124\n" +
@@ -1177,14 +1353,16 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v25.hearth.cluster.v1.ProcessSecretsResponse.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xac\b\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xbc\t\n" +
 	"\x06Access\x12N\n" +
 	"\vCreateToken\x12%.hearth.cluster.v1.CreateTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
 	"\vRevokeToken\x12%.hearth.cluster.v1.RevokeTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12E\n" +
 	"\x06Tokens\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.TokensResponse\x12F\n" +
 	"\n" +
 	"RemoveUser\x12\x1e.hearth.cluster.v1.UserRequest\x1a\x18.hearth.cluster.v1.Empty\x12]\n" +
-	"\x0fUnpurgedWorkers\x12\x1e.hearth.cluster.v1.UserRequest\x1a*.hearth.cluster.v1.UnpurgedWorkersResponse\x12O\n" +
+	"\x0fUnpurgedWorkers\x12\x1e.hearth.cluster.v1.UserRequest\x1a*.hearth.cluster.v1.UnpurgedWorkersResponse\x12D\n" +
+	"\x06SignIn\x12 .hearth.cluster.v1.SignInRequest\x1a\x18.hearth.cluster.v1.Empty\x12H\n" +
+	"\bLinkUser\x12\".hearth.cluster.v1.LinkUserRequest\x1a\x18.hearth.cluster.v1.Empty\x12O\n" +
 	"\vSparkSecret\x12\x18.hearth.cluster.v1.Empty\x1a&.hearth.cluster.v1.SparkSecretResponse\x12J\n" +
 	"\x05Audit\x12\x1f.hearth.cluster.v1.AuditRequest\x1a .hearth.cluster.v1.AuditResponse\x12N\n" +
 	"\vRecordAudit\x12%.hearth.cluster.v1.RecordAuditRequest\x1a\x18.hearth.cluster.v1.Empty\x12J\n" +
@@ -1206,66 +1384,72 @@ func file_cluster_v1_access_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_access_proto_rawDescData
 }
 
-var file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_cluster_v1_access_proto_goTypes = []any{
 	(*CreateTokenRequest)(nil),      // 0: hearth.cluster.v1.CreateTokenRequest
 	(*RevokeTokenRequest)(nil),      // 1: hearth.cluster.v1.RevokeTokenRequest
 	(*UserRequest)(nil),             // 2: hearth.cluster.v1.UserRequest
-	(*UnpurgedWorkersResponse)(nil), // 3: hearth.cluster.v1.UnpurgedWorkersResponse
-	(*TokensResponse)(nil),          // 4: hearth.cluster.v1.TokensResponse
-	(*TokenView)(nil),               // 5: hearth.cluster.v1.TokenView
-	(*SparkSecretResponse)(nil),     // 6: hearth.cluster.v1.SparkSecretResponse
-	(*AuditRequest)(nil),            // 7: hearth.cluster.v1.AuditRequest
-	(*AuditResponse)(nil),           // 8: hearth.cluster.v1.AuditResponse
-	(*AuditLine)(nil),               // 9: hearth.cluster.v1.AuditLine
-	(*RecordAuditRequest)(nil),      // 10: hearth.cluster.v1.RecordAuditRequest
-	(*SetSecretRequest)(nil),        // 11: hearth.cluster.v1.SetSecretRequest
-	(*DeleteSecretsRequest)(nil),    // 12: hearth.cluster.v1.DeleteSecretsRequest
-	(*SecretsResponse)(nil),         // 13: hearth.cluster.v1.SecretsResponse
-	(*SecretView)(nil),              // 14: hearth.cluster.v1.SecretView
-	(*RekeySecretsResponse)(nil),    // 15: hearth.cluster.v1.RekeySecretsResponse
-	(*ProcessSecretsRequest)(nil),   // 16: hearth.cluster.v1.ProcessSecretsRequest
-	(*ProcessSecretsResponse)(nil),  // 17: hearth.cluster.v1.ProcessSecretsResponse
-	nil,                             // 18: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
-	(*ExecutorRef)(nil),             // 19: hearth.cluster.v1.ExecutorRef
-	(*Empty)(nil),                   // 20: hearth.cluster.v1.Empty
-	(*PageRequest)(nil),             // 21: hearth.cluster.v1.PageRequest
+	(*SignInRequest)(nil),           // 3: hearth.cluster.v1.SignInRequest
+	(*LinkUserRequest)(nil),         // 4: hearth.cluster.v1.LinkUserRequest
+	(*UnpurgedWorkersResponse)(nil), // 5: hearth.cluster.v1.UnpurgedWorkersResponse
+	(*TokensResponse)(nil),          // 6: hearth.cluster.v1.TokensResponse
+	(*TokenView)(nil),               // 7: hearth.cluster.v1.TokenView
+	(*SparkSecretResponse)(nil),     // 8: hearth.cluster.v1.SparkSecretResponse
+	(*AuditRequest)(nil),            // 9: hearth.cluster.v1.AuditRequest
+	(*AuditResponse)(nil),           // 10: hearth.cluster.v1.AuditResponse
+	(*AuditLine)(nil),               // 11: hearth.cluster.v1.AuditLine
+	(*RecordAuditRequest)(nil),      // 12: hearth.cluster.v1.RecordAuditRequest
+	(*SetSecretRequest)(nil),        // 13: hearth.cluster.v1.SetSecretRequest
+	(*DeleteSecretsRequest)(nil),    // 14: hearth.cluster.v1.DeleteSecretsRequest
+	(*SecretsResponse)(nil),         // 15: hearth.cluster.v1.SecretsResponse
+	(*SecretView)(nil),              // 16: hearth.cluster.v1.SecretView
+	(*RekeySecretsResponse)(nil),    // 17: hearth.cluster.v1.RekeySecretsResponse
+	(*ProcessSecretsRequest)(nil),   // 18: hearth.cluster.v1.ProcessSecretsRequest
+	(*ProcessSecretsResponse)(nil),  // 19: hearth.cluster.v1.ProcessSecretsResponse
+	nil,                             // 20: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
+	(*ExecutorRef)(nil),             // 21: hearth.cluster.v1.ExecutorRef
+	(*Empty)(nil),                   // 22: hearth.cluster.v1.Empty
+	(*PageRequest)(nil),             // 23: hearth.cluster.v1.PageRequest
 }
 var file_cluster_v1_access_proto_depIdxs = []int32{
-	5,  // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
-	9,  // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine
-	9,  // 2: hearth.cluster.v1.RecordAuditRequest.lines:type_name -> hearth.cluster.v1.AuditLine
-	14, // 3: hearth.cluster.v1.SecretsResponse.secrets:type_name -> hearth.cluster.v1.SecretView
-	19, // 4: hearth.cluster.v1.ProcessSecretsRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	18, // 5: hearth.cluster.v1.ProcessSecretsResponse.values:type_name -> hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
+	7,  // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
+	11, // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine
+	11, // 2: hearth.cluster.v1.RecordAuditRequest.lines:type_name -> hearth.cluster.v1.AuditLine
+	16, // 3: hearth.cluster.v1.SecretsResponse.secrets:type_name -> hearth.cluster.v1.SecretView
+	21, // 4: hearth.cluster.v1.ProcessSecretsRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	20, // 5: hearth.cluster.v1.ProcessSecretsResponse.values:type_name -> hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
 	0,  // 6: hearth.cluster.v1.Access.CreateToken:input_type -> hearth.cluster.v1.CreateTokenRequest
 	1,  // 7: hearth.cluster.v1.Access.RevokeToken:input_type -> hearth.cluster.v1.RevokeTokenRequest
-	20, // 8: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
+	22, // 8: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
 	2,  // 9: hearth.cluster.v1.Access.RemoveUser:input_type -> hearth.cluster.v1.UserRequest
 	2,  // 10: hearth.cluster.v1.Access.UnpurgedWorkers:input_type -> hearth.cluster.v1.UserRequest
-	20, // 11: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
-	7,  // 12: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
-	10, // 13: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
-	11, // 14: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
-	12, // 15: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
-	21, // 16: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.PageRequest
-	20, // 17: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
-	16, // 18: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
-	20, // 19: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
-	20, // 20: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
-	4,  // 21: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
-	20, // 22: hearth.cluster.v1.Access.RemoveUser:output_type -> hearth.cluster.v1.Empty
-	3,  // 23: hearth.cluster.v1.Access.UnpurgedWorkers:output_type -> hearth.cluster.v1.UnpurgedWorkersResponse
-	6,  // 24: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
-	8,  // 25: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
-	20, // 26: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
-	20, // 27: hearth.cluster.v1.Access.SetSecret:output_type -> hearth.cluster.v1.Empty
-	20, // 28: hearth.cluster.v1.Access.DeleteSecrets:output_type -> hearth.cluster.v1.Empty
-	13, // 29: hearth.cluster.v1.Access.Secrets:output_type -> hearth.cluster.v1.SecretsResponse
-	15, // 30: hearth.cluster.v1.Access.RekeySecrets:output_type -> hearth.cluster.v1.RekeySecretsResponse
-	17, // 31: hearth.cluster.v1.Access.ProcessSecrets:output_type -> hearth.cluster.v1.ProcessSecretsResponse
-	19, // [19:32] is the sub-list for method output_type
-	6,  // [6:19] is the sub-list for method input_type
+	3,  // 11: hearth.cluster.v1.Access.SignIn:input_type -> hearth.cluster.v1.SignInRequest
+	4,  // 12: hearth.cluster.v1.Access.LinkUser:input_type -> hearth.cluster.v1.LinkUserRequest
+	22, // 13: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
+	9,  // 14: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
+	12, // 15: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
+	13, // 16: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
+	14, // 17: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
+	23, // 18: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.PageRequest
+	22, // 19: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
+	18, // 20: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
+	22, // 21: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
+	22, // 22: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
+	6,  // 23: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
+	22, // 24: hearth.cluster.v1.Access.RemoveUser:output_type -> hearth.cluster.v1.Empty
+	5,  // 25: hearth.cluster.v1.Access.UnpurgedWorkers:output_type -> hearth.cluster.v1.UnpurgedWorkersResponse
+	22, // 26: hearth.cluster.v1.Access.SignIn:output_type -> hearth.cluster.v1.Empty
+	22, // 27: hearth.cluster.v1.Access.LinkUser:output_type -> hearth.cluster.v1.Empty
+	8,  // 28: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
+	10, // 29: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
+	22, // 30: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
+	22, // 31: hearth.cluster.v1.Access.SetSecret:output_type -> hearth.cluster.v1.Empty
+	22, // 32: hearth.cluster.v1.Access.DeleteSecrets:output_type -> hearth.cluster.v1.Empty
+	15, // 33: hearth.cluster.v1.Access.Secrets:output_type -> hearth.cluster.v1.SecretsResponse
+	17, // 34: hearth.cluster.v1.Access.RekeySecrets:output_type -> hearth.cluster.v1.RekeySecretsResponse
+	19, // 35: hearth.cluster.v1.Access.ProcessSecrets:output_type -> hearth.cluster.v1.ProcessSecretsResponse
+	21, // [21:36] is the sub-list for method output_type
+	6,  // [6:21] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -1283,7 +1467,7 @@ func file_cluster_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_access_proto_rawDesc), len(file_cluster_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

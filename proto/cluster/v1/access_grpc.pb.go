@@ -26,6 +26,8 @@ const (
 	Access_Tokens_FullMethodName          = "/hearth.cluster.v1.Access/Tokens"
 	Access_RemoveUser_FullMethodName      = "/hearth.cluster.v1.Access/RemoveUser"
 	Access_UnpurgedWorkers_FullMethodName = "/hearth.cluster.v1.Access/UnpurgedWorkers"
+	Access_SignIn_FullMethodName          = "/hearth.cluster.v1.Access/SignIn"
+	Access_LinkUser_FullMethodName        = "/hearth.cluster.v1.Access/LinkUser"
 	Access_SparkSecret_FullMethodName     = "/hearth.cluster.v1.Access/SparkSecret"
 	Access_Audit_FullMethodName           = "/hearth.cluster.v1.Access/Audit"
 	Access_RecordAudit_FullMethodName     = "/hearth.cluster.v1.Access/RecordAudit"
@@ -47,6 +49,10 @@ type AccessClient interface {
 	RemoveUser(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*Empty, error)
 	// Lists the workers that may still have processes or files from before a user's latest removal.
 	UnpurgedWorkers(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*UnpurgedWorkersResponse, error)
+	// Creates a token for a person whom the calling master has verified with the OpenID Connect provider.
+	SignIn(ctx context.Context, in *SignInRequest, opts ...grpc.CallOption) (*Empty, error)
+	// Binds a user to a person at the OpenID Connect provider, and lets their jobs use the Unix account of that name.
+	LinkUser(ctx context.Context, in *LinkUserRequest, opts ...grpc.CallOption) (*Empty, error)
 	// Returns the Spark secret of the caller's token.
 	SparkSecret(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SparkSecretResponse, error)
 	Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (*AuditResponse, error)
@@ -115,6 +121,26 @@ func (c *accessClient) UnpurgedWorkers(ctx context.Context, in *UserRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UnpurgedWorkersResponse)
 	err := c.cc.Invoke(ctx, Access_UnpurgedWorkers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) SignIn(ctx context.Context, in *SignInRequest, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Access_SignIn_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) LinkUser(ctx context.Context, in *LinkUserRequest, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Access_LinkUser_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -212,6 +238,10 @@ type AccessServer interface {
 	RemoveUser(context.Context, *UserRequest) (*Empty, error)
 	// Lists the workers that may still have processes or files from before a user's latest removal.
 	UnpurgedWorkers(context.Context, *UserRequest) (*UnpurgedWorkersResponse, error)
+	// Creates a token for a person whom the calling master has verified with the OpenID Connect provider.
+	SignIn(context.Context, *SignInRequest) (*Empty, error)
+	// Binds a user to a person at the OpenID Connect provider, and lets their jobs use the Unix account of that name.
+	LinkUser(context.Context, *LinkUserRequest) (*Empty, error)
 	// Returns the Spark secret of the caller's token.
 	SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error)
 	Audit(context.Context, *AuditRequest) (*AuditResponse, error)
@@ -250,6 +280,12 @@ func (UnimplementedAccessServer) RemoveUser(context.Context, *UserRequest) (*Emp
 }
 func (UnimplementedAccessServer) UnpurgedWorkers(context.Context, *UserRequest) (*UnpurgedWorkersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UnpurgedWorkers not implemented")
+}
+func (UnimplementedAccessServer) SignIn(context.Context, *SignInRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignIn not implemented")
+}
+func (UnimplementedAccessServer) LinkUser(context.Context, *LinkUserRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method LinkUser not implemented")
 }
 func (UnimplementedAccessServer) SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SparkSecret not implemented")
@@ -382,6 +418,42 @@ func _Access_UnpurgedWorkers_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AccessServer).UnpurgedWorkers(ctx, req.(*UserRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_SignIn_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignInRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).SignIn(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_SignIn_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).SignIn(ctx, req.(*SignInRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_LinkUser_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LinkUserRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).LinkUser(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_LinkUser_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).LinkUser(ctx, req.(*LinkUserRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -556,6 +628,14 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UnpurgedWorkers",
 			Handler:    _Access_UnpurgedWorkers_Handler,
+		},
+		{
+			MethodName: "SignIn",
+			Handler:    _Access_SignIn_Handler,
+		},
+		{
+			MethodName: "LinkUser",
+			Handler:    _Access_LinkUser_Handler,
 		},
 		{
 			MethodName: "SparkSecret",

@@ -1706,6 +1706,7 @@ type SettingsView struct {
 	HistoryServerUrl   string            `protobuf:"bytes,42,opt,name=history_server_url,json=historyServerUrl,proto3" json:"history_server_url,omitempty"`
 	SparkOverhead      string            `protobuf:"bytes,25,opt,name=spark_overhead,json=sparkOverhead,proto3" json:"spark_overhead,omitempty"`
 	SparkDefaults      map[string]string `protobuf:"bytes,26,rep,name=spark_defaults,json=sparkDefaults,proto3" json:"spark_defaults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Identities         []*Identity       `protobuf:"bytes,27,rep,name=identities,proto3" json:"identities,omitempty"` // sorted by user
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1901,6 +1902,82 @@ func (x *SettingsView) GetSparkDefaults() map[string]string {
 	return nil
 }
 
+func (x *SettingsView) GetIdentities() []*Identity {
+	if x != nil {
+		return x.Identities
+	}
+	return nil
+}
+
+// model.Identity documents the fields.
+type Identity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Issuer        string                 `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
+	Linked        bool                   `protobuf:"varint,4,opt,name=linked,proto3" json:"linked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Identity) Reset() {
+	*x = Identity{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Identity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Identity) ProtoMessage() {}
+
+func (x *Identity) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Identity.ProtoReflect.Descriptor instead.
+func (*Identity) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Identity) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Identity) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Identity) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Identity) GetLinked() bool {
+	if x != nil {
+		return x.Linked
+	}
+	return false
+}
+
 type Queue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1917,7 +1994,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2006,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2019,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Queue) GetName() string {
@@ -2014,7 +2091,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2103,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2116,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Group) GetName() string {
@@ -2081,7 +2158,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2170,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2183,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Grant) GetName() string {
@@ -2139,7 +2216,7 @@ type StalenessView struct {
 
 func (x *StalenessView) Reset() {
 	*x = StalenessView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2228,7 @@ func (x *StalenessView) String() string {
 func (*StalenessView) ProtoMessage() {}
 
 func (x *StalenessView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2241,7 @@ func (x *StalenessView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StalenessView.ProtoReflect.Descriptor instead.
 func (*StalenessView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StalenessView) GetMaster() string {
@@ -2249,7 +2326,7 @@ type ClusterView struct {
 
 func (x *ClusterView) Reset() {
 	*x = ClusterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2338,7 @@ func (x *ClusterView) String() string {
 func (*ClusterView) ProtoMessage() {}
 
 func (x *ClusterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2351,7 @@ func (x *ClusterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterView.ProtoReflect.Descriptor instead.
 func (*ClusterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ClusterView) GetVersion() int64 {
@@ -2394,7 +2471,7 @@ type AlarmView struct {
 
 func (x *AlarmView) Reset() {
 	*x = AlarmView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2483,7 @@ func (x *AlarmView) String() string {
 func (*AlarmView) ProtoMessage() {}
 
 func (x *AlarmView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,7 +2496,7 @@ func (x *AlarmView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlarmView.ProtoReflect.Descriptor instead.
 func (*AlarmView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AlarmView) GetKind() string {
@@ -2471,7 +2548,7 @@ type MasterView struct {
 
 func (x *MasterView) Reset() {
 	*x = MasterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2560,7 @@ func (x *MasterView) String() string {
 func (*MasterView) ProtoMessage() {}
 
 func (x *MasterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2573,7 @@ func (x *MasterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterView.ProtoReflect.Descriptor instead.
 func (*MasterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MasterView) GetId() string {
@@ -2629,7 +2706,7 @@ type WorkerView struct {
 
 func (x *WorkerView) Reset() {
 	*x = WorkerView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2718,7 @@ func (x *WorkerView) String() string {
 func (*WorkerView) ProtoMessage() {}
 
 func (x *WorkerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2731,7 @@ func (x *WorkerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerView.ProtoReflect.Descriptor instead.
 func (*WorkerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WorkerView) GetId() string {
@@ -2941,7 +3018,7 @@ type JobView struct {
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3030,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3043,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *JobView) GetVersion() int64 {
@@ -3383,7 +3460,7 @@ type WaitView struct {
 
 func (x *WaitView) Reset() {
 	*x = WaitView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3472,7 @@ func (x *WaitView) String() string {
 func (*WaitView) ProtoMessage() {}
 
 func (x *WaitView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3485,7 @@ func (x *WaitView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitView.ProtoReflect.Descriptor instead.
 func (*WaitView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WaitView) GetCode() string {
@@ -3470,7 +3547,7 @@ type DriverProcess struct {
 
 func (x *DriverProcess) Reset() {
 	*x = DriverProcess{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3559,7 @@ func (x *DriverProcess) String() string {
 func (*DriverProcess) ProtoMessage() {}
 
 func (x *DriverProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3572,7 @@ func (x *DriverProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverProcess.ProtoReflect.Descriptor instead.
 func (*DriverProcess) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DriverProcess) GetWorker() string {
@@ -3572,7 +3649,7 @@ type AmountView struct {
 
 func (x *AmountView) Reset() {
 	*x = AmountView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3584,7 +3661,7 @@ func (x *AmountView) String() string {
 func (*AmountView) ProtoMessage() {}
 
 func (x *AmountView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3597,7 +3674,7 @@ func (x *AmountView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
 func (*AmountView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AmountView) GetCores() int64 {
@@ -3634,7 +3711,7 @@ type UsedView struct {
 
 func (x *UsedView) Reset() {
 	*x = UsedView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3723,7 @@ func (x *UsedView) String() string {
 func (*UsedView) ProtoMessage() {}
 
 func (x *UsedView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3736,7 @@ func (x *UsedView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedView.ProtoReflect.Descriptor instead.
 func (*UsedView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UsedView) GetCores() float64 {
@@ -3701,7 +3778,7 @@ type BatchView struct {
 
 func (x *BatchView) Reset() {
 	*x = BatchView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3790,7 @@ func (x *BatchView) String() string {
 func (*BatchView) ProtoMessage() {}
 
 func (x *BatchView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3803,7 @@ func (x *BatchView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchView.ProtoReflect.Descriptor instead.
 func (*BatchView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BatchView) GetFailed() int64 {
@@ -3782,7 +3859,7 @@ type ExecutorView struct {
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3871,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +3884,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExecutorView) GetJob() string {
@@ -3991,7 +4068,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4080,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4093,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -4066,7 +4143,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4155,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4168,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4134,7 +4211,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4223,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4236,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4361,7 +4438,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rGossipKeyView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\x03R\aholders\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xca\b\n" +
+	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\x87\t\n" +
 	"\fSettingsView\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -4388,10 +4465,18 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06groups\x18\x13 \x03(\v2\x18.hearth.cluster.v1.GroupR\x06groups\x12,\n" +
 	"\x12history_server_url\x18* \x01(\tR\x10historyServerUrl\x12%\n" +
 	"\x0espark_overhead\x18\x19 \x01(\tR\rsparkOverhead\x12Y\n" +
-	"\x0espark_defaults\x18\x1a \x03(\v22.hearth.cluster.v1.SettingsView.SparkDefaultsEntryR\rsparkDefaults\x1a@\n" +
+	"\x0espark_defaults\x18\x1a \x03(\v22.hearth.cluster.v1.SettingsView.SparkDefaultsEntryR\rsparkDefaults\x12;\n" +
+	"\n" +
+	"identities\x18\x1b \x03(\v2\x1b.hearth.cluster.v1.IdentityR\n" +
+	"identities\x1a@\n" +
 	"\x12SparkDefaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"h\n" +
+	"\bIdentity\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x18\n" +
+	"\asubject\x18\x03 \x01(\tR\asubject\x12\x16\n" +
+	"\x06linked\x18\x04 \x01(\bR\x06linked\"\xde\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
@@ -4719,7 +4804,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),          // 0: hearth.cluster.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),         // 1: hearth.cluster.v1.SubmitJobResponse
@@ -4749,152 +4834,154 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*GossipKeysView)(nil),            // 25: hearth.cluster.v1.GossipKeysView
 	(*GossipKeyView)(nil),             // 26: hearth.cluster.v1.GossipKeyView
 	(*SettingsView)(nil),              // 27: hearth.cluster.v1.SettingsView
-	(*Queue)(nil),                     // 28: hearth.cluster.v1.Queue
-	(*Group)(nil),                     // 29: hearth.cluster.v1.Group
-	(*Grant)(nil),                     // 30: hearth.cluster.v1.Grant
-	(*StalenessView)(nil),             // 31: hearth.cluster.v1.StalenessView
-	(*ClusterView)(nil),               // 32: hearth.cluster.v1.ClusterView
-	(*AlarmView)(nil),                 // 33: hearth.cluster.v1.AlarmView
-	(*MasterView)(nil),                // 34: hearth.cluster.v1.MasterView
-	(*WorkerView)(nil),                // 35: hearth.cluster.v1.WorkerView
-	(*JobView)(nil),                   // 36: hearth.cluster.v1.JobView
-	(*WaitView)(nil),                  // 37: hearth.cluster.v1.WaitView
-	(*DriverProcess)(nil),             // 38: hearth.cluster.v1.DriverProcess
-	(*AmountView)(nil),                // 39: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),                  // 40: hearth.cluster.v1.UsedView
-	(*BatchView)(nil),                 // 41: hearth.cluster.v1.BatchView
-	(*ExecutorView)(nil),              // 42: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 43: hearth.cluster.v1.GossipMemberView
-	(*UserLimits)(nil),                // 44: hearth.cluster.v1.UserLimits
-	(*Footprint)(nil),                 // 45: hearth.cluster.v1.Footprint
-	nil,                               // 46: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 48: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 49: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	nil,                               // 50: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	nil,                               // 52: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 53: hearth.cluster.v1.JobView.EndedExecutorsEntry
-	nil,                               // 54: hearth.cluster.v1.DriverProcess.ResourcesEntry
-	nil,                               // 55: hearth.cluster.v1.AmountView.ResourcesEntry
-	nil,                               // 56: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*JobSpec)(nil),                   // 57: hearth.cluster.v1.JobSpec
-	(*DrainTerms)(nil),                // 58: hearth.cluster.v1.DrainTerms
-	(*JobSpecView)(nil),               // 59: hearth.cluster.v1.JobSpecView
-	(*Overhead)(nil),                  // 60: hearth.cluster.v1.Overhead
-	(*Profile)(nil),                   // 61: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 62: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 63: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 64: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 65: hearth.cluster.v1.LogChunk
+	(*Identity)(nil),                  // 28: hearth.cluster.v1.Identity
+	(*Queue)(nil),                     // 29: hearth.cluster.v1.Queue
+	(*Group)(nil),                     // 30: hearth.cluster.v1.Group
+	(*Grant)(nil),                     // 31: hearth.cluster.v1.Grant
+	(*StalenessView)(nil),             // 32: hearth.cluster.v1.StalenessView
+	(*ClusterView)(nil),               // 33: hearth.cluster.v1.ClusterView
+	(*AlarmView)(nil),                 // 34: hearth.cluster.v1.AlarmView
+	(*MasterView)(nil),                // 35: hearth.cluster.v1.MasterView
+	(*WorkerView)(nil),                // 36: hearth.cluster.v1.WorkerView
+	(*JobView)(nil),                   // 37: hearth.cluster.v1.JobView
+	(*WaitView)(nil),                  // 38: hearth.cluster.v1.WaitView
+	(*DriverProcess)(nil),             // 39: hearth.cluster.v1.DriverProcess
+	(*AmountView)(nil),                // 40: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),                  // 41: hearth.cluster.v1.UsedView
+	(*BatchView)(nil),                 // 42: hearth.cluster.v1.BatchView
+	(*ExecutorView)(nil),              // 43: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 44: hearth.cluster.v1.GossipMemberView
+	(*UserLimits)(nil),                // 45: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 46: hearth.cluster.v1.Footprint
+	nil,                               // 47: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 48: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 49: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 50: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	nil,                               // 51: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	nil,                               // 53: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 54: hearth.cluster.v1.JobView.EndedExecutorsEntry
+	nil,                               // 55: hearth.cluster.v1.DriverProcess.ResourcesEntry
+	nil,                               // 56: hearth.cluster.v1.AmountView.ResourcesEntry
+	nil,                               // 57: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*JobSpec)(nil),                   // 58: hearth.cluster.v1.JobSpec
+	(*DrainTerms)(nil),                // 59: hearth.cluster.v1.DrainTerms
+	(*JobSpecView)(nil),               // 60: hearth.cluster.v1.JobSpecView
+	(*Overhead)(nil),                  // 61: hearth.cluster.v1.Overhead
+	(*Profile)(nil),                   // 62: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 63: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 64: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 65: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 66: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	57, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
-	46, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	47, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	31, // 3: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	36, // 4: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
-	31, // 5: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	35, // 6: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	58, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
+	47, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	48, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	32, // 3: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	37, // 4: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
+	32, // 5: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	36, // 6: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
 	13, // 7: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	58, // 8: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	59, // 8: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
 	13, // 9: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	48, // 10: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	34, // 11: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	43, // 12: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	49, // 10: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	35, // 11: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	44, // 12: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
 	26, // 13: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	28, // 14: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	44, // 15: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
-	29, // 16: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
-	49, // 17: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	30, // 18: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
-	30, // 19: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
-	31, // 20: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	34, // 21: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	35, // 22: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	36, // 23: hearth.cluster.v1.ClusterView.jobs:type_name -> hearth.cluster.v1.JobView
-	33, // 24: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	50, // 25: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	51, // 26: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	52, // 27: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	17, // 28: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	40, // 29: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
-	40, // 30: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
-	42, // 31: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	59, // 32: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
-	53, // 33: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
-	41, // 34: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
-	45, // 35: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
-	60, // 36: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
-	39, // 37: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
-	40, // 38: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
-	37, // 39: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
-	38, // 40: hearth.cluster.v1.JobView.driver:type_name -> hearth.cluster.v1.DriverProcess
-	42, // 41: hearth.cluster.v1.JobView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	60, // 42: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
-	54, // 43: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
-	55, // 44: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	56, // 45: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	40, // 46: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	61, // 47: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	62, // 48: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	62, // 49: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	62, // 50: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 51: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
-	2,  // 52: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 53: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
-	4,  // 54: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 55: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	6,  // 56: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	63, // 57: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	7,  // 58: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
-	63, // 59: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	8,  // 60: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
-	10, // 61: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
-	63, // 62: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	11, // 63: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
-	63, // 64: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	18, // 65: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	63, // 66: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	20, // 67: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	21, // 68: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	63, // 69: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	63, // 70: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	64, // 71: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	63, // 72: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	24, // 73: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	14, // 74: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	15, // 75: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	1,  // 76: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
-	63, // 77: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	63, // 78: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
-	63, // 79: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	63, // 80: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	63, // 81: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	31, // 82: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	31, // 83: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
-	32, // 84: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	9,  // 85: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
-	36, // 86: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
-	12, // 87: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	36, // 88: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
-	27, // 89: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	63, // 90: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	19, // 91: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	63, // 92: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	63, // 93: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	22, // 94: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	23, // 95: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	65, // 96: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	25, // 97: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	25, // 98: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	16, // 99: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	16, // 100: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	76, // [76:101] is the sub-list for method output_type
-	51, // [51:76] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	29, // 14: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	45, // 15: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	30, // 16: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
+	50, // 17: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	28, // 18: hearth.cluster.v1.SettingsView.identities:type_name -> hearth.cluster.v1.Identity
+	31, // 19: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
+	31, // 20: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
+	32, // 21: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	35, // 22: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	36, // 23: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	37, // 24: hearth.cluster.v1.ClusterView.jobs:type_name -> hearth.cluster.v1.JobView
+	34, // 25: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	51, // 26: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	52, // 27: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	53, // 28: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	17, // 29: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	41, // 30: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
+	41, // 31: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
+	43, // 32: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	60, // 33: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
+	54, // 34: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
+	42, // 35: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
+	46, // 36: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
+	61, // 37: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
+	40, // 38: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
+	41, // 39: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
+	38, // 40: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
+	39, // 41: hearth.cluster.v1.JobView.driver:type_name -> hearth.cluster.v1.DriverProcess
+	43, // 42: hearth.cluster.v1.JobView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	61, // 43: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
+	55, // 44: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
+	56, // 45: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	57, // 46: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	41, // 47: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	62, // 48: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	63, // 49: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	63, // 50: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	63, // 51: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 52: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
+	2,  // 53: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 54: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
+	4,  // 55: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 56: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	6,  // 57: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	64, // 58: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	7,  // 59: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	64, // 60: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	8,  // 61: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
+	10, // 62: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
+	64, // 63: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	11, // 64: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
+	64, // 65: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	18, // 66: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	64, // 67: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	20, // 68: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	21, // 69: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	64, // 70: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	64, // 71: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	65, // 72: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	64, // 73: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	24, // 74: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	14, // 75: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	15, // 76: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	1,  // 77: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
+	64, // 78: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	64, // 79: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
+	64, // 80: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	64, // 81: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	64, // 82: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	32, // 83: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	32, // 84: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	33, // 85: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	9,  // 86: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
+	37, // 87: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
+	12, // 88: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	37, // 89: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
+	27, // 90: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	64, // 91: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	19, // 92: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	64, // 93: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	64, // 94: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	22, // 95: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	23, // 96: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	66, // 97: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	25, // 98: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	25, // 99: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	16, // 100: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	16, // 101: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	77, // [77:102] is the sub-list for method output_type
+	52, // [52:77] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4903,14 +4990,14 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
+	file_cluster_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1557,7 +1557,9 @@ type LaunchRequest struct {
 	// That of the owner's latest removal, or 0.
 	Generation int64 `protobuf:"varint,18,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The heap of a full-size Spark executor, if this one may be smaller. Otherwise 0.
-	FullHeapMib   int64 `protobuf:"varint,19,opt,name=full_heap_mib,json=fullHeapMib,proto3" json:"full_heap_mib,omitempty"`
+	FullHeapMib int64 `protobuf:"varint,19,opt,name=full_heap_mib,json=fullHeapMib,proto3" json:"full_heap_mib,omitempty"`
+	// The owner's name came from single sign-on, and no operator has confirmed it.
+	OwnerUnlinked bool `protobuf:"varint,25,opt,name=owner_unlinked,json=ownerUnlinked,proto3" json:"owner_unlinked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1716,6 +1718,13 @@ func (x *LaunchRequest) GetFullHeapMib() int64 {
 		return x.FullHeapMib
 	}
 	return 0
+}
+
+func (x *LaunchRequest) GetOwnerUnlinked() bool {
+	if x != nil {
+		return x.OwnerUnlinked
+	}
+	return false
 }
 
 // wire.LaunchSpec documents the fields.
@@ -2541,7 +2550,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\x12*\n" +
 	"\x11failed_timeout_ms\x18\b \x01(\x03R\x0ffailedTimeoutMs\"\x1d\n" +
 	"\tReportAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xfe\x05\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xa5\x06\n" +
 	"\rLaunchRequest\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
 	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x121\n" +
@@ -2565,7 +2574,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x12 \x01(\x03R\n" +
 	"generation\x12\"\n" +
-	"\rfull_heap_mib\x18\x13 \x01(\x03R\vfullHeapMib\x1aZ\n" +
+	"\rfull_heap_mib\x18\x13 \x01(\x03R\vfullHeapMib\x12%\n" +
+	"\x0eowner_unlinked\x18\x19 \x01(\bR\rownerUnlinked\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\x92\x03\n" +

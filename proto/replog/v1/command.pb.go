@@ -112,6 +112,8 @@ type Command struct {
 	//	*Command_RevokeToken
 	//	*Command_RecordAudit
 	//	*Command_RemoveUser
+	//	*Command_SignIn
+	//	*Command_LinkUser
 	//	*Command_PlaceExecutors
 	//	*Command_KillExecutors
 	//	*Command_ReportExecutors
@@ -405,6 +407,24 @@ func (x *Command) GetRemoveUser() *RemoveUser {
 	return nil
 }
 
+func (x *Command) GetSignIn() *SignIn {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SignIn); ok {
+			return x.SignIn
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetLinkUser() *LinkUser {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_LinkUser); ok {
+			return x.LinkUser
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetPlaceExecutors() *PlaceExecutors {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_PlaceExecutors); ok {
@@ -652,6 +672,14 @@ type Command_RemoveUser struct {
 	RemoveUser *RemoveUser `protobuf:"bytes,48,opt,name=remove_user,json=removeUser,proto3,oneof"`
 }
 
+type Command_SignIn struct {
+	SignIn *SignIn `protobuf:"bytes,85,opt,name=sign_in,json=signIn,proto3,oneof"`
+}
+
+type Command_LinkUser struct {
+	LinkUser *LinkUser `protobuf:"bytes,86,opt,name=link_user,json=linkUser,proto3,oneof"`
+}
+
 type Command_PlaceExecutors struct {
 	PlaceExecutors *PlaceExecutors `protobuf:"bytes,50,opt,name=place_executors,json=placeExecutors,proto3,oneof"`
 }
@@ -763,6 +791,10 @@ func (*Command_RevokeToken) isCommand_Kind() {}
 func (*Command_RecordAudit) isCommand_Kind() {}
 
 func (*Command_RemoveUser) isCommand_Kind() {}
+
+func (*Command_SignIn) isCommand_Kind() {}
+
+func (*Command_LinkUser) isCommand_Kind() {}
 
 func (*Command_PlaceExecutors) isCommand_Kind() {}
 
@@ -2166,6 +2198,177 @@ func (x *CreateToken) GetFirst() bool {
 	return false
 }
 
+// Creates a token for a person whom an OpenID Connect provider has authenticated.
+type SignIn struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Issuer     string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Subject    string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Name       string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // used only if the person has no user yet
+	Role       string                 `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
+	Hash       []byte                 `protobuf:"bytes,5,opt,name=hash,proto3" json:"hash,omitempty"` // SHA-256 of the token's secret
+	LifetimeMs int64                  `protobuf:"varint,6,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
+	// The groups whose members come from the provider.
+	MemberOf      []string `protobuf:"bytes,7,rep,name=member_of,json=memberOf,proto3" json:"member_of,omitempty"`
+	NotMemberOf   []string `protobuf:"bytes,8,rep,name=not_member_of,json=notMemberOf,proto3" json:"not_member_of,omitempty"`
+	From          string   `protobuf:"bytes,9,opt,name=from,proto3" json:"from,omitempty"` // the browser's host
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignIn) Reset() {
+	*x = SignIn{}
+	mi := &file_replog_v1_command_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignIn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignIn) ProtoMessage() {}
+
+func (x *SignIn) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignIn.ProtoReflect.Descriptor instead.
+func (*SignIn) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *SignIn) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *SignIn) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *SignIn) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SignIn) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *SignIn) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *SignIn) GetLifetimeMs() int64 {
+	if x != nil {
+		return x.LifetimeMs
+	}
+	return 0
+}
+
+func (x *SignIn) GetMemberOf() []string {
+	if x != nil {
+		return x.MemberOf
+	}
+	return nil
+}
+
+func (x *SignIn) GetNotMemberOf() []string {
+	if x != nil {
+		return x.NotMemberOf
+	}
+	return nil
+}
+
+func (x *SignIn) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+// Binds a user to a person at an OpenID Connect provider.
+type LinkUser struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Issuer        string                 `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"` // empty: that of the user's identity
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkUser) Reset() {
+	*x = LinkUser{}
+	mi := &file_replog_v1_command_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkUser) ProtoMessage() {}
+
+func (x *LinkUser) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkUser.ProtoReflect.Descriptor instead.
+func (*LinkUser) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *LinkUser) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LinkUser) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *LinkUser) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
 type RevokeToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2175,7 +2378,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2390,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2403,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -2221,7 +2424,7 @@ type RecordAudit struct {
 
 func (x *RecordAudit) Reset() {
 	*x = RecordAudit{}
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2436,7 @@ func (x *RecordAudit) String() string {
 func (*RecordAudit) ProtoMessage() {}
 
 func (x *RecordAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2449,7 @@ func (x *RecordAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAudit.ProtoReflect.Descriptor instead.
 func (*RecordAudit) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RecordAudit) GetLines() []*AuditLine {
@@ -2275,7 +2478,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2490,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2503,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetTargets) GetApp() string {
@@ -2376,7 +2579,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2591,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2604,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -2428,7 +2631,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2643,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2656,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Placement) GetJob() string {
@@ -2529,7 +2732,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2744,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2757,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Preempt) GetClaims() []*Claim {
@@ -2579,7 +2782,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2794,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2807,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Claim) GetClaimant() string {
@@ -2652,7 +2855,7 @@ type Victim struct {
 
 func (x *Victim) Reset() {
 	*x = Victim{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2867,7 @@ func (x *Victim) String() string {
 func (*Victim) ProtoMessage() {}
 
 func (x *Victim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2880,7 @@ func (x *Victim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Victim.ProtoReflect.Descriptor instead.
 func (*Victim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Victim) GetRef() *ExecutorName {
@@ -2707,7 +2910,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2922,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2935,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *KillExecutors) GetJob() string {
@@ -2787,7 +2990,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +3002,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +3015,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExecutorReport) GetJob() string {
@@ -2937,7 +3140,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3152,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3165,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -3018,7 +3221,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3233,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3246,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -3070,7 +3273,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3285,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3298,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -3117,7 +3320,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3129,7 +3332,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3142,7 +3345,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Expiry) GetJob() string {
@@ -3184,7 +3387,7 @@ type ExpireJobs struct {
 
 func (x *ExpireJobs) Reset() {
 	*x = ExpireJobs{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3196,7 +3399,7 @@ func (x *ExpireJobs) String() string {
 func (*ExpireJobs) ProtoMessage() {}
 
 func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3209,7 +3412,7 @@ func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireJobs.ProtoReflect.Descriptor instead.
 func (*ExpireJobs) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExpireJobs) GetJobs() []string {
@@ -3234,7 +3437,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3449,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3462,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Result) GetRejection() string {
@@ -3307,7 +3510,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3522,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3535,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -3364,7 +3567,7 @@ type StartUserServer struct {
 
 func (x *StartUserServer) Reset() {
 	*x = StartUserServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3579,7 @@ func (x *StartUserServer) String() string {
 func (*StartUserServer) ProtoMessage() {}
 
 func (x *StartUserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3592,7 @@ func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
 func (*StartUserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StartUserServer) GetSpec() *JobSpec {
@@ -3444,7 +3647,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3659,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3672,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3492,7 +3695,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3707,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3720,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetSchedule) GetSubmission() *JobSpec {
@@ -3560,7 +3763,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3775,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3788,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -3627,7 +3830,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3842,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3855,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -3719,7 +3922,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +3934,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +3947,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -3788,7 +3991,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +4003,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +4016,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Rerun) GetId() string {
@@ -3850,7 +4053,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +4065,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +4078,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -3905,7 +4108,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xa4\x16\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\x94\x17\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3943,7 +4146,9 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\frevoke_token\x18. \x01(\v2\x1d.hearth.replog.v1.RevokeTokenH\x00R\vrevokeToken\x12B\n" +
 	"\frecord_audit\x18/ \x01(\v2\x1d.hearth.replog.v1.RecordAuditH\x00R\vrecordAudit\x12?\n" +
 	"\vremove_user\x180 \x01(\v2\x1c.hearth.replog.v1.RemoveUserH\x00R\n" +
-	"removeUser\x12K\n" +
+	"removeUser\x123\n" +
+	"\asign_in\x18U \x01(\v2\x18.hearth.replog.v1.SignInH\x00R\x06signIn\x129\n" +
+	"\tlink_user\x18V \x01(\v2\x1a.hearth.replog.v1.LinkUserH\x00R\blinkUser\x12K\n" +
 	"\x0fplace_executors\x182 \x01(\v2 .hearth.replog.v1.PlaceExecutorsH\x00R\x0eplaceExecutors\x12H\n" +
 	"\x0ekill_executors\x183 \x01(\v2\x1f.hearth.replog.v1.KillExecutorsH\x00R\rkillExecutors\x12N\n" +
 	"\x10report_executors\x184 \x01(\v2!.hearth.replog.v1.ReportExecutorsH\x00R\x0freportExecutors\x12Q\n" +
@@ -4064,7 +4269,22 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x1f\n" +
 	"\vlifetime_ms\x18\x04 \x01(\x03R\n" +
 	"lifetimeMs\x12\x14\n" +
-	"\x05first\x18\x05 \x01(\bR\x05first\"\x1d\n" +
+	"\x05first\x18\x05 \x01(\bR\x05first\"\xec\x01\n" +
+	"\x06SignIn\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
+	"\x04role\x18\x04 \x01(\tR\x04role\x12\x12\n" +
+	"\x04hash\x18\x05 \x01(\fR\x04hash\x12\x1f\n" +
+	"\vlifetime_ms\x18\x06 \x01(\x03R\n" +
+	"lifetimeMs\x12\x1b\n" +
+	"\tmember_of\x18\a \x03(\tR\bmemberOf\x12\"\n" +
+	"\rnot_member_of\x18\b \x03(\tR\vnotMemberOf\x12\x12\n" +
+	"\x04from\x18\t \x01(\tR\x04from\"P\n" +
+	"\bLinkUser\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x18\n" +
+	"\asubject\x18\x03 \x01(\tR\asubject\"\x1d\n" +
 	"\vRevokeToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
 	"\vRecordAudit\x121\n" +
@@ -4223,7 +4443,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -4249,46 +4469,48 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*DeleteSecrets)(nil),     // 21: hearth.replog.v1.DeleteSecrets
 	(*RemoveUser)(nil),        // 22: hearth.replog.v1.RemoveUser
 	(*CreateToken)(nil),       // 23: hearth.replog.v1.CreateToken
-	(*RevokeToken)(nil),       // 24: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),       // 25: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),        // 26: hearth.replog.v1.SetTargets
-	(*PlaceExecutors)(nil),    // 27: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),         // 28: hearth.replog.v1.Placement
-	(*Preempt)(nil),           // 29: hearth.replog.v1.Preempt
-	(*Claim)(nil),             // 30: hearth.replog.v1.Claim
-	(*Victim)(nil),            // 31: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),     // 32: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 33: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 34: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 35: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 36: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 37: hearth.replog.v1.Expiry
-	(*ExpireJobs)(nil),        // 38: hearth.replog.v1.ExpireJobs
-	(*Result)(nil),            // 39: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 40: hearth.replog.v1.PlacementResult
-	(*StartUserServer)(nil),   // 41: hearth.replog.v1.StartUserServer
-	(*KillDrivers)(nil),       // 42: hearth.replog.v1.KillDrivers
-	(*SetSchedule)(nil),       // 43: hearth.replog.v1.SetSchedule
-	(*ChangeSchedule)(nil),    // 44: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),       // 45: hearth.replog.v1.RunSchedule
-	(*Advance)(nil),           // 46: hearth.replog.v1.Advance
-	(*Rerun)(nil),             // 47: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),     // 48: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),   // 49: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 50: hearth.replog.v1.Settings
-	(*Master)(nil),            // 51: hearth.replog.v1.Master
-	(*Offer)(nil),             // 52: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 53: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),           // 54: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),      // 55: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 56: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 57: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 58: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 59: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 60: hearth.replog.v1.Hold
-	(*Label)(nil),             // 61: hearth.replog.v1.Label
-	(*JobKey)(nil),            // 62: hearth.replog.v1.JobKey
-	(*Run)(nil),               // 63: hearth.replog.v1.Run
+	(*SignIn)(nil),            // 24: hearth.replog.v1.SignIn
+	(*LinkUser)(nil),          // 25: hearth.replog.v1.LinkUser
+	(*RevokeToken)(nil),       // 26: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),       // 27: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),        // 28: hearth.replog.v1.SetTargets
+	(*PlaceExecutors)(nil),    // 29: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),         // 30: hearth.replog.v1.Placement
+	(*Preempt)(nil),           // 31: hearth.replog.v1.Preempt
+	(*Claim)(nil),             // 32: hearth.replog.v1.Claim
+	(*Victim)(nil),            // 33: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),     // 34: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),    // 35: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),   // 36: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),  // 37: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),   // 38: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),            // 39: hearth.replog.v1.Expiry
+	(*ExpireJobs)(nil),        // 40: hearth.replog.v1.ExpireJobs
+	(*Result)(nil),            // 41: hearth.replog.v1.Result
+	(*PlacementResult)(nil),   // 42: hearth.replog.v1.PlacementResult
+	(*StartUserServer)(nil),   // 43: hearth.replog.v1.StartUserServer
+	(*KillDrivers)(nil),       // 44: hearth.replog.v1.KillDrivers
+	(*SetSchedule)(nil),       // 45: hearth.replog.v1.SetSchedule
+	(*ChangeSchedule)(nil),    // 46: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),       // 47: hearth.replog.v1.RunSchedule
+	(*Advance)(nil),           // 48: hearth.replog.v1.Advance
+	(*Rerun)(nil),             // 49: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),     // 50: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),   // 51: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 52: hearth.replog.v1.Settings
+	(*Master)(nil),            // 53: hearth.replog.v1.Master
+	(*Offer)(nil),             // 54: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 55: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),           // 56: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),      // 57: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 58: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 59: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 60: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 61: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 62: hearth.replog.v1.Hold
+	(*Label)(nil),             // 63: hearth.replog.v1.Label
+	(*JobKey)(nil),            // 64: hearth.replog.v1.JobKey
+	(*Run)(nil),               // 65: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4304,70 +4526,72 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	16, // 10: hearth.replog.v1.Command.submit_job:type_name -> hearth.replog.v1.SubmitJob
 	17, // 11: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
 	18, // 12: hearth.replog.v1.Command.kill_job:type_name -> hearth.replog.v1.KillJob
-	26, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
+	28, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
 	19, // 14: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
 	23, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
-	24, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
-	25, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
+	26, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
+	27, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
 	22, // 18: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
-	27, // 19: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	32, // 20: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	34, // 21: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	35, // 22: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	36, // 23: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	38, // 24: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
-	29, // 25: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	42, // 26: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	41, // 27: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
-	12, // 28: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	13, // 29: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	14, // 30: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	20, // 31: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
-	21, // 32: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	43, // 33: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	44, // 34: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	45, // 35: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	47, // 36: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	48, // 37: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
-	49, // 38: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	50, // 39: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	51, // 40: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 41: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	52, // 42: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	33, // 43: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	53, // 44: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	15, // 45: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	54, // 46: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	55, // 47: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	56, // 48: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	57, // 49: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	58, // 50: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	28, // 51: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	59, // 52: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	30, // 53: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	60, // 54: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	31, // 55: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 56: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	33, // 57: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	37, // 58: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	40, // 59: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	54, // 60: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	61, // 61: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	54, // 62: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	46, // 63: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	62, // 64: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	46, // 65: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	62, // 66: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	54, // 67: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	46, // 68: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	63, // 69: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	54, // 70: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	62, // 71: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	72, // [72:72] is the sub-list for method output_type
-	72, // [72:72] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	24, // 19: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
+	25, // 20: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
+	29, // 21: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	34, // 22: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	36, // 23: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	37, // 24: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	38, // 25: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	40, // 26: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
+	31, // 27: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	44, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	43, // 29: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
+	12, // 30: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	13, // 31: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	14, // 32: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	20, // 33: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
+	21, // 34: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
+	45, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	46, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	47, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	49, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	50, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	51, // 40: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	52, // 41: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	53, // 42: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 43: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	54, // 44: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	35, // 45: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	55, // 46: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	15, // 47: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	56, // 48: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	57, // 49: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	58, // 50: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	59, // 51: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	60, // 52: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	30, // 53: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	61, // 54: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	32, // 55: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	62, // 56: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	33, // 57: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	15, // 58: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	35, // 59: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	39, // 60: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	42, // 61: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	56, // 62: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	63, // 63: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	56, // 64: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	48, // 65: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	64, // 66: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	48, // 67: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	64, // 68: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	56, // 69: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	48, // 70: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	65, // 71: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	56, // 72: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	64, // 73: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4395,6 +4619,8 @@ func file_replog_v1_command_proto_init() {
 		(*Command_RevokeToken)(nil),
 		(*Command_RecordAudit)(nil),
 		(*Command_RemoveUser)(nil),
+		(*Command_SignIn)(nil),
+		(*Command_LinkUser)(nil),
 		(*Command_PlaceExecutors)(nil),
 		(*Command_KillExecutors)(nil),
 		(*Command_ReportExecutors)(nil),
@@ -4421,7 +4647,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -109,6 +109,7 @@ type Settings struct {
 	HistoryServerUrl      string                 `protobuf:"bytes,42,opt,name=history_server_url,json=historyServerUrl,proto3" json:"history_server_url,omitempty"`
 	SparkOverhead         string                 `protobuf:"bytes,25,opt,name=spark_overhead,json=sparkOverhead,proto3" json:"spark_overhead,omitempty"`
 	SparkDefaults         []*Label               `protobuf:"bytes,26,rep,name=spark_defaults,json=sparkDefaults,proto3" json:"spark_defaults,omitempty"` // sorted by name
+	Identities            []*Identity            `protobuf:"bytes,27,rep,name=identities,proto3" json:"identities,omitempty"`                            // sorted by user
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -304,6 +305,82 @@ func (x *Settings) GetSparkDefaults() []*Label {
 	return nil
 }
 
+func (x *Settings) GetIdentities() []*Identity {
+	if x != nil {
+		return x.Identities
+	}
+	return nil
+}
+
+// model.Identity documents the fields.
+type Identity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Issuer        string                 `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
+	Linked        bool                   `protobuf:"varint,4,opt,name=linked,proto3" json:"linked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Identity) Reset() {
+	*x = Identity{}
+	mi := &file_replog_v1_entities_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Identity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Identity) ProtoMessage() {}
+
+func (x *Identity) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Identity.ProtoReflect.Descriptor instead.
+func (*Identity) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Identity) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Identity) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Identity) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Identity) GetLinked() bool {
+	if x != nil {
+		return x.Linked
+	}
+	return false
+}
+
 type Queue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -320,7 +397,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_replog_v1_entities_proto_msgTypes[2]
+	mi := &file_replog_v1_entities_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +409,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[2]
+	mi := &file_replog_v1_entities_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +422,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{2}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Queue) GetName() string {
@@ -417,7 +494,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_replog_v1_entities_proto_msgTypes[3]
+	mi := &file_replog_v1_entities_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +506,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[3]
+	mi := &file_replog_v1_entities_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +519,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{3}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Group) GetName() string {
@@ -484,7 +561,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_replog_v1_entities_proto_msgTypes[4]
+	mi := &file_replog_v1_entities_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -496,7 +573,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[4]
+	mi := &file_replog_v1_entities_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -509,7 +586,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{4}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Grant) GetName() string {
@@ -536,7 +613,7 @@ type ResourceAddresses struct {
 
 func (x *ResourceAddresses) Reset() {
 	*x = ResourceAddresses{}
-	mi := &file_replog_v1_entities_proto_msgTypes[5]
+	mi := &file_replog_v1_entities_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +625,7 @@ func (x *ResourceAddresses) String() string {
 func (*ResourceAddresses) ProtoMessage() {}
 
 func (x *ResourceAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[5]
+	mi := &file_replog_v1_entities_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +638,7 @@ func (x *ResourceAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResourceAddresses.ProtoReflect.Descriptor instead.
 func (*ResourceAddresses) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{5}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ResourceAddresses) GetName() string {
@@ -588,7 +665,7 @@ type ResourceAmount struct {
 
 func (x *ResourceAmount) Reset() {
 	*x = ResourceAmount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[6]
+	mi := &file_replog_v1_entities_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +677,7 @@ func (x *ResourceAmount) String() string {
 func (*ResourceAmount) ProtoMessage() {}
 
 func (x *ResourceAmount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[6]
+	mi := &file_replog_v1_entities_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +690,7 @@ func (x *ResourceAmount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResourceAmount.ProtoReflect.Descriptor instead.
 func (*ResourceAmount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{6}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ResourceAmount) GetName() string {
@@ -640,7 +717,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_replog_v1_entities_proto_msgTypes[7]
+	mi := &file_replog_v1_entities_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +729,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[7]
+	mi := &file_replog_v1_entities_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +742,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{7}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Label) GetName() string {
@@ -707,7 +784,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[8]
+	mi := &file_replog_v1_entities_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +796,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[8]
+	mi := &file_replog_v1_entities_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +809,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{8}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Offer) GetHostname() string {
@@ -873,7 +950,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_replog_v1_entities_proto_msgTypes[9]
+	mi := &file_replog_v1_entities_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +962,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[9]
+	mi := &file_replog_v1_entities_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +975,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{9}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Worker) GetId() string {
@@ -1052,7 +1129,7 @@ type WorkerExclusion struct {
 
 func (x *WorkerExclusion) Reset() {
 	*x = WorkerExclusion{}
-	mi := &file_replog_v1_entities_proto_msgTypes[10]
+	mi := &file_replog_v1_entities_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1141,7 @@ func (x *WorkerExclusion) String() string {
 func (*WorkerExclusion) ProtoMessage() {}
 
 func (x *WorkerExclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[10]
+	mi := &file_replog_v1_entities_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1154,7 @@ func (x *WorkerExclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerExclusion.ProtoReflect.Descriptor instead.
 func (*WorkerExclusion) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{10}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WorkerExclusion) GetExclusionScope() *ExclusionScope {
@@ -1153,7 +1230,7 @@ type ExclusionScope struct {
 
 func (x *ExclusionScope) Reset() {
 	*x = ExclusionScope{}
-	mi := &file_replog_v1_entities_proto_msgTypes[11]
+	mi := &file_replog_v1_entities_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1242,7 @@ func (x *ExclusionScope) String() string {
 func (*ExclusionScope) ProtoMessage() {}
 
 func (x *ExclusionScope) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[11]
+	mi := &file_replog_v1_entities_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1255,7 @@ func (x *ExclusionScope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExclusionScope.ProtoReflect.Descriptor instead.
 func (*ExclusionScope) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{11}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ExclusionScope) GetAllUsers() bool {
@@ -1211,7 +1288,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_replog_v1_entities_proto_msgTypes[12]
+	mi := &file_replog_v1_entities_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1223,7 +1300,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[12]
+	mi := &file_replog_v1_entities_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1236,7 +1313,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{12}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Drain) GetIndex() uint64 {
@@ -1308,7 +1385,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_replog_v1_entities_proto_msgTypes[13]
+	mi := &file_replog_v1_entities_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1397,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[13]
+	mi := &file_replog_v1_entities_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1410,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{13}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Master) GetId() string {
@@ -1431,7 +1508,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_replog_v1_entities_proto_msgTypes[14]
+	mi := &file_replog_v1_entities_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1520,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[14]
+	mi := &file_replog_v1_entities_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1533,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{14}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Profile) GetCores() int32 {
@@ -1526,7 +1603,7 @@ type ProcessCommand struct {
 
 func (x *ProcessCommand) Reset() {
 	*x = ProcessCommand{}
-	mi := &file_replog_v1_entities_proto_msgTypes[15]
+	mi := &file_replog_v1_entities_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1615,7 @@ func (x *ProcessCommand) String() string {
 func (*ProcessCommand) ProtoMessage() {}
 
 func (x *ProcessCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[15]
+	mi := &file_replog_v1_entities_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1628,7 @@ func (x *ProcessCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessCommand.ProtoReflect.Descriptor instead.
 func (*ProcessCommand) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{15}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProcessCommand) GetArgv() []string {
@@ -1586,7 +1663,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_replog_v1_entities_proto_msgTypes[16]
+	mi := &file_replog_v1_entities_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1675,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[16]
+	mi := &file_replog_v1_entities_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1688,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{16}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *File) GetName() string {
@@ -1660,7 +1737,7 @@ type ProcessSpec struct {
 
 func (x *ProcessSpec) Reset() {
 	*x = ProcessSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[17]
+	mi := &file_replog_v1_entities_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1749,7 @@ func (x *ProcessSpec) String() string {
 func (*ProcessSpec) ProtoMessage() {}
 
 func (x *ProcessSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[17]
+	mi := &file_replog_v1_entities_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1762,7 @@ func (x *ProcessSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessSpec.ProtoReflect.Descriptor instead.
 func (*ProcessSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{17}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProcessSpec) GetCommand() *ProcessCommand {
@@ -1819,7 +1896,7 @@ type Python struct {
 
 func (x *Python) Reset() {
 	*x = Python{}
-	mi := &file_replog_v1_entities_proto_msgTypes[18]
+	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1908,7 @@ func (x *Python) String() string {
 func (*Python) ProtoMessage() {}
 
 func (x *Python) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[18]
+	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1921,7 @@ func (x *Python) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Python.ProtoReflect.Descriptor instead.
 func (*Python) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{18}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Python) GetRequirements() string {
@@ -1902,7 +1979,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[19]
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +1991,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[19]
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2004,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JobSpec) GetName() string {
@@ -2111,7 +2188,7 @@ type OwnSettings struct {
 
 func (x *OwnSettings) Reset() {
 	*x = OwnSettings{}
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +2200,7 @@ func (x *OwnSettings) String() string {
 func (*OwnSettings) ProtoMessage() {}
 
 func (x *OwnSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +2213,7 @@ func (x *OwnSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnSettings.ProtoReflect.Descriptor instead.
 func (*OwnSettings) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OwnSettings) GetProperties() []*Label {
@@ -2191,7 +2268,7 @@ type SparkSpec struct {
 
 func (x *SparkSpec) Reset() {
 	*x = SparkSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2203,7 +2280,7 @@ func (x *SparkSpec) String() string {
 func (*SparkSpec) ProtoMessage() {}
 
 func (x *SparkSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2216,7 +2293,7 @@ func (x *SparkSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSpec.ProtoReflect.Descriptor instead.
 func (*SparkSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SparkSpec) GetMainClass() string {
@@ -2334,7 +2411,7 @@ type NumberedProfile struct {
 
 func (x *NumberedProfile) Reset() {
 	*x = NumberedProfile{}
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2423,7 @@ func (x *NumberedProfile) String() string {
 func (*NumberedProfile) ProtoMessage() {}
 
 func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2436,7 @@ func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedProfile.ProtoReflect.Descriptor instead.
 func (*NumberedProfile) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NumberedProfile) GetId() int32 {
@@ -2386,7 +2463,7 @@ type ProfileCount struct {
 
 func (x *ProfileCount) Reset() {
 	*x = ProfileCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2475,7 @@ func (x *ProfileCount) String() string {
 func (*ProfileCount) ProtoMessage() {}
 
 func (x *ProfileCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2488,7 @@ func (x *ProfileCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileCount.ProtoReflect.Descriptor instead.
 func (*ProfileCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ProfileCount) GetId() int32 {
@@ -2440,7 +2517,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2529,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2542,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Failure) GetWorker() string {
@@ -2506,7 +2583,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2595,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2608,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Exclusion) GetWorker() string {
@@ -2558,7 +2635,7 @@ type CauseCount struct {
 
 func (x *CauseCount) Reset() {
 	*x = CauseCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2647,7 @@ func (x *CauseCount) String() string {
 func (*CauseCount) ProtoMessage() {}
 
 func (x *CauseCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2660,7 @@ func (x *CauseCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CauseCount.ProtoReflect.Descriptor instead.
 func (*CauseCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CauseCount) GetCause() string {
@@ -2672,7 +2749,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2761,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2774,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Job) GetId() string {
@@ -3148,7 +3225,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3237,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3250,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Executor) GetJob() string {
@@ -3417,7 +3494,7 @@ type BatchProgress struct {
 
 func (x *BatchProgress) Reset() {
 	*x = BatchProgress{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3506,7 @@ func (x *BatchProgress) String() string {
 func (*BatchProgress) ProtoMessage() {}
 
 func (x *BatchProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3519,7 @@ func (x *BatchProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchProgress.ProtoReflect.Descriptor instead.
 func (*BatchProgress) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *BatchProgress) GetNext() int32 {
@@ -3516,7 +3593,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3605,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3618,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Gang) GetHosts() []string {
@@ -3600,7 +3677,7 @@ type BatchIndex struct {
 
 func (x *BatchIndex) Reset() {
 	*x = BatchIndex{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3612,7 +3689,7 @@ func (x *BatchIndex) String() string {
 func (*BatchIndex) ProtoMessage() {}
 
 func (x *BatchIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3625,7 +3702,7 @@ func (x *BatchIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchIndex.ProtoReflect.Descriptor instead.
 func (*BatchIndex) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BatchIndex) GetIndex() int32 {
@@ -3681,7 +3758,7 @@ type Suspect struct {
 
 func (x *Suspect) Reset() {
 	*x = Suspect{}
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3693,7 +3770,7 @@ func (x *Suspect) String() string {
 func (*Suspect) ProtoMessage() {}
 
 func (x *Suspect) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3706,7 +3783,7 @@ func (x *Suspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
 func (*Suspect) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Suspect) GetWorker() string {
@@ -3742,7 +3819,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3754,7 +3831,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3767,7 +3844,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -3841,7 +3918,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3853,7 +3930,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3866,7 +3943,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HistoryRecord) GetId() string {
@@ -4119,7 +4196,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4208,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4221,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -4186,7 +4263,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4275,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4288,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -4302,7 +4379,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4314,7 +4391,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4327,7 +4404,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Token) GetId() string {
@@ -4409,7 +4486,7 @@ type StoredSecret struct {
 
 func (x *StoredSecret) Reset() {
 	*x = StoredSecret{}
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4498,7 @@ func (x *StoredSecret) String() string {
 func (*StoredSecret) ProtoMessage() {}
 
 func (x *StoredSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4511,7 @@ func (x *StoredSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredSecret.ProtoReflect.Descriptor instead.
 func (*StoredSecret) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StoredSecret) GetOwner() string {
@@ -4517,7 +4594,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4606,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4619,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -4681,7 +4758,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4770,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4783,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -4928,7 +5005,7 @@ type Removal struct {
 
 func (x *Removal) Reset() {
 	*x = Removal{}
-	mi := &file_replog_v1_entities_proto_msgTypes[41]
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4940,7 +5017,7 @@ func (x *Removal) String() string {
 func (*Removal) ProtoMessage() {}
 
 func (x *Removal) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[41]
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4953,7 +5030,7 @@ func (x *Removal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removal.ProtoReflect.Descriptor instead.
 func (*Removal) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Removal) GetUser() string {
@@ -4995,7 +5072,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5084,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5097,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -5049,7 +5126,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5138,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5151,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UserLimits) GetName() string {
@@ -5117,7 +5194,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5129,7 +5206,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5142,7 +5219,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -5230,7 +5307,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5242,7 +5319,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5255,7 +5332,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Hold) GetProfile() int32 {
@@ -5318,7 +5395,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5330,7 +5407,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5343,7 +5420,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UsageRecord) GetDay() int64 {
@@ -5424,7 +5501,7 @@ type UserServer struct {
 
 func (x *UserServer) Reset() {
 	*x = UserServer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5436,7 +5513,7 @@ func (x *UserServer) String() string {
 func (*UserServer) ProtoMessage() {}
 
 func (x *UserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5449,7 +5526,7 @@ func (x *UserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserServer.ProtoReflect.Descriptor instead.
 func (*UserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *UserServer) GetUser() string {
@@ -5506,7 +5583,7 @@ type EventLog struct {
 
 func (x *EventLog) Reset() {
 	*x = EventLog{}
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +5595,7 @@ func (x *EventLog) String() string {
 func (*EventLog) ProtoMessage() {}
 
 func (x *EventLog) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +5608,7 @@ func (x *EventLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLog.ProtoReflect.Descriptor instead.
 func (*EventLog) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *EventLog) GetDir() string {
@@ -5566,7 +5643,7 @@ type JobKey struct {
 
 func (x *JobKey) Reset() {
 	*x = JobKey{}
-	mi := &file_replog_v1_entities_proto_msgTypes[49]
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5655,7 @@ func (x *JobKey) String() string {
 func (*JobKey) ProtoMessage() {}
 
 func (x *JobKey) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[49]
+	mi := &file_replog_v1_entities_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5668,7 @@ func (x *JobKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
 func (*JobKey) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JobKey) GetOwner() string {
@@ -5642,7 +5719,7 @@ type NamedJob struct {
 
 func (x *NamedJob) Reset() {
 	*x = NamedJob{}
-	mi := &file_replog_v1_entities_proto_msgTypes[50]
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5654,7 +5731,7 @@ func (x *NamedJob) String() string {
 func (*NamedJob) ProtoMessage() {}
 
 func (x *NamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[50]
+	mi := &file_replog_v1_entities_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5667,7 +5744,7 @@ func (x *NamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
 func (*NamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NamedJob) GetKey() *JobKey {
@@ -5807,7 +5884,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +5896,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[51]
+	mi := &file_replog_v1_entities_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +5909,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Notice) GetKind() string {
@@ -5874,7 +5951,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5886,7 +5963,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[52]
+	mi := &file_replog_v1_entities_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5899,7 +5976,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Schedule) GetCron() string {
@@ -5982,7 +6059,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6071,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[53]
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6084,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Span) GetFirstWall() int64 {
@@ -6044,7 +6121,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6133,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6069,7 +6146,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Run) GetId() string {
@@ -6172,7 +6249,7 @@ type JobEvent struct {
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6184,7 +6261,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6197,7 +6274,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JobEvent) GetNumber() uint64 {
@@ -6264,7 +6341,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xdb\a\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\x97\b\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -6291,7 +6368,15 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06groups\x18\x13 \x03(\v2\x17.hearth.replog.v1.GroupR\x06groups\x12,\n" +
 	"\x12history_server_url\x18* \x01(\tR\x10historyServerUrl\x12%\n" +
 	"\x0espark_overhead\x18\x19 \x01(\tR\rsparkOverhead\x12>\n" +
-	"\x0espark_defaults\x18\x1a \x03(\v2\x17.hearth.replog.v1.LabelR\rsparkDefaults\"\xde\x01\n" +
+	"\x0espark_defaults\x18\x1a \x03(\v2\x17.hearth.replog.v1.LabelR\rsparkDefaults\x12:\n" +
+	"\n" +
+	"identities\x18\x1b \x03(\v2\x1a.hearth.replog.v1.IdentityR\n" +
+	"identities\"h\n" +
+	"\bIdentity\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x18\n" +
+	"\asubject\x18\x03 \x01(\tR\asubject\x12\x16\n" +
+	"\x06linked\x18\x04 \x01(\bR\x06linked\"\xde\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x12\x1a\n" +
@@ -6936,144 +7021,146 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-	(*Group)(nil),             // 3: hearth.replog.v1.Group
-	(*Grant)(nil),             // 4: hearth.replog.v1.Grant
-	(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
-	(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
-	(*Label)(nil),             // 7: hearth.replog.v1.Label
-	(*Offer)(nil),             // 8: hearth.replog.v1.Offer
-	(*Worker)(nil),            // 9: hearth.replog.v1.Worker
-	(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
-	(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
-	(*Drain)(nil),             // 12: hearth.replog.v1.Drain
-	(*Master)(nil),            // 13: hearth.replog.v1.Master
-	(*Profile)(nil),           // 14: hearth.replog.v1.Profile
-	(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
-	(*File)(nil),              // 16: hearth.replog.v1.File
-	(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
-	(*Python)(nil),            // 18: hearth.replog.v1.Python
-	(*JobSpec)(nil),           // 19: hearth.replog.v1.JobSpec
-	(*OwnSettings)(nil),       // 20: hearth.replog.v1.OwnSettings
-	(*SparkSpec)(nil),         // 21: hearth.replog.v1.SparkSpec
-	(*NumberedProfile)(nil),   // 22: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 23: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 24: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 25: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 26: hearth.replog.v1.CauseCount
-	(*Job)(nil),               // 27: hearth.replog.v1.Job
-	(*Executor)(nil),          // 28: hearth.replog.v1.Executor
-	(*BatchProgress)(nil),     // 29: hearth.replog.v1.BatchProgress
-	(*Gang)(nil),              // 30: hearth.replog.v1.Gang
-	(*BatchIndex)(nil),        // 31: hearth.replog.v1.BatchIndex
-	(*Suspect)(nil),           // 32: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 33: hearth.replog.v1.Artifact
-	(*HistoryRecord)(nil),     // 34: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 35: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 36: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 37: hearth.replog.v1.Token
-	(*StoredSecret)(nil),      // 38: hearth.replog.v1.StoredSecret
-	(*SnapshotHeader)(nil),    // 39: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 40: hearth.replog.v1.SnapshotRecord
-	(*Removal)(nil),           // 41: hearth.replog.v1.Removal
-	(*SnapshotTrailer)(nil),   // 42: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 43: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 44: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 45: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 46: hearth.replog.v1.UsageRecord
-	(*UserServer)(nil),        // 47: hearth.replog.v1.UserServer
-	(*EventLog)(nil),          // 48: hearth.replog.v1.EventLog
-	(*JobKey)(nil),            // 49: hearth.replog.v1.JobKey
-	(*NamedJob)(nil),          // 50: hearth.replog.v1.NamedJob
-	(*Notice)(nil),            // 51: hearth.replog.v1.Notice
-	(*Schedule)(nil),          // 52: hearth.replog.v1.Schedule
-	(*Span)(nil),              // 53: hearth.replog.v1.Span
-	(*Run)(nil),               // 54: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 55: hearth.replog.v1.JobEvent
+	(*Identity)(nil),          // 2: hearth.replog.v1.Identity
+	(*Queue)(nil),             // 3: hearth.replog.v1.Queue
+	(*Group)(nil),             // 4: hearth.replog.v1.Group
+	(*Grant)(nil),             // 5: hearth.replog.v1.Grant
+	(*ResourceAddresses)(nil), // 6: hearth.replog.v1.ResourceAddresses
+	(*ResourceAmount)(nil),    // 7: hearth.replog.v1.ResourceAmount
+	(*Label)(nil),             // 8: hearth.replog.v1.Label
+	(*Offer)(nil),             // 9: hearth.replog.v1.Offer
+	(*Worker)(nil),            // 10: hearth.replog.v1.Worker
+	(*WorkerExclusion)(nil),   // 11: hearth.replog.v1.WorkerExclusion
+	(*ExclusionScope)(nil),    // 12: hearth.replog.v1.ExclusionScope
+	(*Drain)(nil),             // 13: hearth.replog.v1.Drain
+	(*Master)(nil),            // 14: hearth.replog.v1.Master
+	(*Profile)(nil),           // 15: hearth.replog.v1.Profile
+	(*ProcessCommand)(nil),    // 16: hearth.replog.v1.ProcessCommand
+	(*File)(nil),              // 17: hearth.replog.v1.File
+	(*ProcessSpec)(nil),       // 18: hearth.replog.v1.ProcessSpec
+	(*Python)(nil),            // 19: hearth.replog.v1.Python
+	(*JobSpec)(nil),           // 20: hearth.replog.v1.JobSpec
+	(*OwnSettings)(nil),       // 21: hearth.replog.v1.OwnSettings
+	(*SparkSpec)(nil),         // 22: hearth.replog.v1.SparkSpec
+	(*NumberedProfile)(nil),   // 23: hearth.replog.v1.NumberedProfile
+	(*ProfileCount)(nil),      // 24: hearth.replog.v1.ProfileCount
+	(*Failure)(nil),           // 25: hearth.replog.v1.Failure
+	(*Exclusion)(nil),         // 26: hearth.replog.v1.Exclusion
+	(*CauseCount)(nil),        // 27: hearth.replog.v1.CauseCount
+	(*Job)(nil),               // 28: hearth.replog.v1.Job
+	(*Executor)(nil),          // 29: hearth.replog.v1.Executor
+	(*BatchProgress)(nil),     // 30: hearth.replog.v1.BatchProgress
+	(*Gang)(nil),              // 31: hearth.replog.v1.Gang
+	(*BatchIndex)(nil),        // 32: hearth.replog.v1.BatchIndex
+	(*Suspect)(nil),           // 33: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 34: hearth.replog.v1.Artifact
+	(*HistoryRecord)(nil),     // 35: hearth.replog.v1.HistoryRecord
+	(*CachedResult)(nil),      // 36: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 37: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 38: hearth.replog.v1.Token
+	(*StoredSecret)(nil),      // 39: hearth.replog.v1.StoredSecret
+	(*SnapshotHeader)(nil),    // 40: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 41: hearth.replog.v1.SnapshotRecord
+	(*Removal)(nil),           // 42: hearth.replog.v1.Removal
+	(*SnapshotTrailer)(nil),   // 43: hearth.replog.v1.SnapshotTrailer
+	(*UserLimits)(nil),        // 44: hearth.replog.v1.UserLimits
+	(*Footprint)(nil),         // 45: hearth.replog.v1.Footprint
+	(*Hold)(nil),              // 46: hearth.replog.v1.Hold
+	(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
+	(*UserServer)(nil),        // 48: hearth.replog.v1.UserServer
+	(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
+	(*JobKey)(nil),            // 50: hearth.replog.v1.JobKey
+	(*NamedJob)(nil),          // 51: hearth.replog.v1.NamedJob
+	(*Notice)(nil),            // 52: hearth.replog.v1.Notice
+	(*Schedule)(nil),          // 53: hearth.replog.v1.Schedule
+	(*Span)(nil),              // 54: hearth.replog.v1.Span
+	(*Run)(nil),               // 55: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 56: hearth.replog.v1.JobEvent
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
-	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	43, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
-	3,  // 2: hearth.replog.v1.Settings.groups:type_name -> hearth.replog.v1.Group
-	7,  // 3: hearth.replog.v1.Settings.spark_defaults:type_name -> hearth.replog.v1.Label
-	4,  // 4: hearth.replog.v1.Group.users:type_name -> hearth.replog.v1.Grant
-	4,  // 5: hearth.replog.v1.Group.queues:type_name -> hearth.replog.v1.Grant
-	5,  // 6: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	7,  // 7: hearth.replog.v1.Offer.labels:type_name -> hearth.replog.v1.Label
-	8,  // 8: hearth.replog.v1.Worker.offer:type_name -> hearth.replog.v1.Offer
-	12, // 9: hearth.replog.v1.Worker.drain:type_name -> hearth.replog.v1.Drain
-	10, // 10: hearth.replog.v1.Worker.exclusions:type_name -> hearth.replog.v1.WorkerExclusion
-	11, // 11: hearth.replog.v1.WorkerExclusion.exclusion_scope:type_name -> hearth.replog.v1.ExclusionScope
-	6,  // 12: hearth.replog.v1.Profile.resources:type_name -> hearth.replog.v1.ResourceAmount
-	15, // 13: hearth.replog.v1.ProcessSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	16, // 14: hearth.replog.v1.ProcessSpec.files:type_name -> hearth.replog.v1.File
-	33, // 15: hearth.replog.v1.ProcessSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	7,  // 16: hearth.replog.v1.ProcessSpec.require:type_name -> hearth.replog.v1.Label
-	7,  // 17: hearth.replog.v1.ProcessSpec.spark_properties:type_name -> hearth.replog.v1.Label
-	18, // 18: hearth.replog.v1.ProcessSpec.python:type_name -> hearth.replog.v1.Python
-	7,  // 19: hearth.replog.v1.ProcessSpec.secrets:type_name -> hearth.replog.v1.Label
-	14, // 20: hearth.replog.v1.JobSpec.profile:type_name -> hearth.replog.v1.Profile
-	17, // 21: hearth.replog.v1.JobSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
-	7,  // 22: hearth.replog.v1.JobSpec.prefer:type_name -> hearth.replog.v1.Label
-	21, // 23: hearth.replog.v1.JobSpec.spark:type_name -> hearth.replog.v1.SparkSpec
-	14, // 24: hearth.replog.v1.JobSpec.executor_profile:type_name -> hearth.replog.v1.Profile
-	7,  // 25: hearth.replog.v1.JobSpec.executor_require:type_name -> hearth.replog.v1.Label
-	20, // 26: hearth.replog.v1.JobSpec.own_settings:type_name -> hearth.replog.v1.OwnSettings
-	7,  // 27: hearth.replog.v1.OwnSettings.properties:type_name -> hearth.replog.v1.Label
-	14, // 28: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	19, // 29: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
-	22, // 30: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	23, // 31: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
-	23, // 32: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
-	24, // 33: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
-	25, // 34: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
-	28, // 35: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
-	26, // 36: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
-	29, // 37: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
-	45, // 38: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
-	44, // 39: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
-	5,  // 40: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	31, // 41: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
-	31, // 42: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
-	32, // 43: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	30, // 44: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
-	31, // 45: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
-	28, // 46: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	26, // 47: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	44, // 48: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	48, // 49: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
-	0,  // 50: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 51: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	13, // 52: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	9,  // 53: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	27, // 54: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
-	28, // 55: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	35, // 56: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	36, // 57: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	37, // 58: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	47, // 59: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
-	38, // 60: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
-	41, // 61: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
-	50, // 62: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
-	34, // 63: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	46, // 64: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 65: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
-	49, // 66: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
-	52, // 67: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	54, // 68: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	55, // 69: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
-	51, // 70: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	53, // 71: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
-	53, // 72: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	73, // [73:73] is the sub-list for method output_type
-	73, // [73:73] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	3,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
+	44, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	4,  // 2: hearth.replog.v1.Settings.groups:type_name -> hearth.replog.v1.Group
+	8,  // 3: hearth.replog.v1.Settings.spark_defaults:type_name -> hearth.replog.v1.Label
+	2,  // 4: hearth.replog.v1.Settings.identities:type_name -> hearth.replog.v1.Identity
+	5,  // 5: hearth.replog.v1.Group.users:type_name -> hearth.replog.v1.Grant
+	5,  // 6: hearth.replog.v1.Group.queues:type_name -> hearth.replog.v1.Grant
+	6,  // 7: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	8,  // 8: hearth.replog.v1.Offer.labels:type_name -> hearth.replog.v1.Label
+	9,  // 9: hearth.replog.v1.Worker.offer:type_name -> hearth.replog.v1.Offer
+	13, // 10: hearth.replog.v1.Worker.drain:type_name -> hearth.replog.v1.Drain
+	11, // 11: hearth.replog.v1.Worker.exclusions:type_name -> hearth.replog.v1.WorkerExclusion
+	12, // 12: hearth.replog.v1.WorkerExclusion.exclusion_scope:type_name -> hearth.replog.v1.ExclusionScope
+	7,  // 13: hearth.replog.v1.Profile.resources:type_name -> hearth.replog.v1.ResourceAmount
+	16, // 14: hearth.replog.v1.ProcessSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	17, // 15: hearth.replog.v1.ProcessSpec.files:type_name -> hearth.replog.v1.File
+	34, // 16: hearth.replog.v1.ProcessSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	8,  // 17: hearth.replog.v1.ProcessSpec.require:type_name -> hearth.replog.v1.Label
+	8,  // 18: hearth.replog.v1.ProcessSpec.spark_properties:type_name -> hearth.replog.v1.Label
+	19, // 19: hearth.replog.v1.ProcessSpec.python:type_name -> hearth.replog.v1.Python
+	8,  // 20: hearth.replog.v1.ProcessSpec.secrets:type_name -> hearth.replog.v1.Label
+	15, // 21: hearth.replog.v1.JobSpec.profile:type_name -> hearth.replog.v1.Profile
+	18, // 22: hearth.replog.v1.JobSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
+	8,  // 23: hearth.replog.v1.JobSpec.prefer:type_name -> hearth.replog.v1.Label
+	22, // 24: hearth.replog.v1.JobSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	15, // 25: hearth.replog.v1.JobSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	8,  // 26: hearth.replog.v1.JobSpec.executor_require:type_name -> hearth.replog.v1.Label
+	21, // 27: hearth.replog.v1.JobSpec.own_settings:type_name -> hearth.replog.v1.OwnSettings
+	8,  // 28: hearth.replog.v1.OwnSettings.properties:type_name -> hearth.replog.v1.Label
+	15, // 29: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	20, // 30: hearth.replog.v1.Job.spec:type_name -> hearth.replog.v1.JobSpec
+	23, // 31: hearth.replog.v1.Job.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	24, // 32: hearth.replog.v1.Job.targets:type_name -> hearth.replog.v1.ProfileCount
+	24, // 33: hearth.replog.v1.Job.live:type_name -> hearth.replog.v1.ProfileCount
+	25, // 34: hearth.replog.v1.Job.failures:type_name -> hearth.replog.v1.Failure
+	26, // 35: hearth.replog.v1.Job.excluded:type_name -> hearth.replog.v1.Exclusion
+	29, // 36: hearth.replog.v1.Job.finished:type_name -> hearth.replog.v1.Executor
+	27, // 37: hearth.replog.v1.Job.finished_count:type_name -> hearth.replog.v1.CauseCount
+	30, // 38: hearth.replog.v1.Job.batch:type_name -> hearth.replog.v1.BatchProgress
+	46, // 39: hearth.replog.v1.Job.holds:type_name -> hearth.replog.v1.Hold
+	45, // 40: hearth.replog.v1.Job.footprint:type_name -> hearth.replog.v1.Footprint
+	6,  // 41: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	32, // 42: hearth.replog.v1.Executor.batch:type_name -> hearth.replog.v1.BatchIndex
+	32, // 43: hearth.replog.v1.BatchProgress.waiting:type_name -> hearth.replog.v1.BatchIndex
+	33, // 44: hearth.replog.v1.BatchProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	31, // 45: hearth.replog.v1.BatchProgress.gang:type_name -> hearth.replog.v1.Gang
+	32, // 46: hearth.replog.v1.BatchProgress.delayed:type_name -> hearth.replog.v1.BatchIndex
+	29, // 47: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	27, // 48: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	45, // 49: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	49, // 50: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
+	0,  // 51: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 52: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	14, // 53: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	10, // 54: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	28, // 55: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.Job
+	29, // 56: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	36, // 57: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	37, // 58: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	38, // 59: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	48, // 60: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
+	39, // 61: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
+	42, // 62: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
+	51, // 63: hearth.replog.v1.SnapshotRecord.named_job:type_name -> hearth.replog.v1.NamedJob
+	35, // 64: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	47, // 65: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	8,  // 66: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
+	50, // 67: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
+	53, // 68: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
+	55, // 69: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	56, // 70: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	52, // 71: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
+	54, // 72: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
+	54, // 73: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -7081,7 +7168,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[40].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[41].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_Job)(nil),
@@ -7102,7 +7189,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

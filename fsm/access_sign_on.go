@@ -1,0 +1,215 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// This file applies single sign-on (ADR 0047). A master has already verified the person with the provider.
+
+// signIn gives a person a token, and updates the groups that follow the provider's. A person's first sign-in
+// creates their user.
+func (t *tx) signIn(c *replogv1.Command, p *replogv1.SignIn) Result {
+	settings := *t.meta.settings
+	identity, known := settings.IdentityOf(p.GetIssuer(), p.GetSubject())
+	if !known {
+		identity = model.Identity{User: p.GetName(), Issuer: p.GetIssuer(), Subject: p.GetSubject()}
+		if err := model.ValidProvidedName(identity.User); err != nil {
+			return reject(model.RejectNameTaken, "%v", err)
+		}
+		if t.nameWasUsed(identity.User) {
+			return reject(model.RejectNameTaken, "the cluster has or had a user named %s", identity.User)
+		}
+		settings = settings.WithIdentities(identity)
+	}
+	tok, err := t.newToken(c, &replogv1.CreateToken{
+		Name: identity.User, Role: p.GetRole(), Hash: p.GetHash(), LifetimeMs: p.GetLifetimeMs(),
+	})
+	if err != nil {
+		return reject(model.RejectInvalid, "%v", err)
+	}
+	tok.CreatedBy = model.SignOnCreator
+	if old, ok := t.tokens.get([]byte(tok.ID)); ok {
+		if old.Hash == tok.Hash && old.Name == tok.Name {
+			return Result{Repeated: true}
+		}
+		return reject(model.RejectTokenExists, "somebody else has already completed this sign-in")
+	}
+	groupChanges, err := followGroups(&settings, identity.User, p)
+	if err != nil {
+		return reject(model.RejectInvalid, "%v", err)
+	}
+	if res, ok := checkSettings(&settings); !ok {
+		return res
+	}
+	if res, ok := t.makeRoomForSignIn(identity.User); !ok {
+		return res
+	}
+
+	t.tokens.insert([]byte(tok.ID), tok)
+	t.changed(Change{Kind: ChangeToken, Token: tok.ID})
+	t.replaceSettings(settings)
+	person := &replogv1.Command{Principal: tok.Name, Credential: string(tok.ID), From: p.GetFrom(), Wall: c.GetWall()}
+	if !known {
+		t.auditLine(person, "add user", describeIdentity(identity))
+	}
+	t.auditLine(person, fmt.Sprintf("sign in as %s", tok.Role), string(tok.ID))
+	for _, change := range groupChanges {
+		t.auditLine(person, "set setting", change)
+	}
+	return Result{}
+}
+
+// followGroups applies the memberships of p to settings, and returns the changes as NAME=VALUE.
+func followGroups(settings *model.Settings, user string, p *replogv1.SignIn) (changes []string, err error) {
+	before := settings.GroupsOf(user)
+	for _, group := range slices.Concat(p.GetMemberOf(), p.GetNotMemberOf()) {
+		isMember := slices.Contains(p.GetMemberOf(), group)
+		if isMember == slices.Contains(before, group) {
+			continue
+		}
+		if err := model.ValidGroupName(group); err != nil {
+			return nil, err
+		}
+		name, value := model.GroupSetting(group, model.GroupMember, user), fmt.Sprint(isMember)
+		if err := settings.Set(name, value); err != nil {
+			return nil, err
+		}
+		changes = append(changes, name+"="+value)
+	}
+	return changes, nil
+}
+
+// nameWasUsed reports whether a new user with this name would get anything that was meant for somebody else. It
+// ignores case, so that "ann" cannot pass for "Ann". It scans the history, which happens only for unknown people.
+func (t *tx) nameWasUsed(name string) bool {
+	names := t.meta.settings.UserNames()
+	for _, tok := range t.tokens.collect(nil) {
+		names = append(names, tok.Name)
+	}
+	for _, r := range t.removals.collect(nil) {
+		names = append(names, r.User)
+	}
+	for _, s := range t.secrets.collect(nil) {
+		names = append(names, s.Owner)
+	}
+	for _, s := range t.servers.collect(nil) {
+		names = append(names, s.User)
+	}
+	for _, j := range t.namedJobs.collect(nil) {
+		names = append(names, j.Key.Owner)
+	}
+	for _, j := range t.jobs.collect(nil) {
+		names = append(names, j.Principal, j.Tenant().User)
+	}
+	for _, r := range t.history.collect(nil) {
+		names = append(names, r.Principal, r.User)
+	}
+	for _, r := range t.ledger.collect(nil) {
+		names = append(names, r.User)
+	}
+	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
+}
+
+// withoutEarlySignIns returns now without the users whom single sign-on has created there although the backup of
+// another cluster knows the name or the person. A rebuilt cluster is empty until the restore, so anybody could have
+// taken a name. Those users lose their identities, tokens, memberships and secrets, and the backup's take their place.
+func withoutEarlySignIns(now, backup *View) *View {
+	t, old := begin(now.s, now.Index(), rollbackBatch), begin(backup.s, backup.Index(), rollbackBatch)
+	settings := now.Settings()
+	for _, id := range now.Settings().Identities {
+		known, isKnown := backup.Settings().IdentityOf(id.Issuer, id.Subject)
+		switch {
+		case id.Linked:
+		case isKnown && known.User == id.User:
+			settings = settings.WithIdentities(known) // which may be linked
+		case isKnown, old.nameWasUsed(id.User):
+			settings = settings.WithoutIdentity(id.User)
+			for _, group := range settings.GroupsOf(id.User) {
+				_ = settings.Set(model.GroupSetting(group, model.GroupMember, id.User), "false") // she is a member
+			}
+			t.dropTokens(func(tok *model.Token) bool { return tok.Name == id.User })
+			t.deleteSecrets(&replogv1.Command{Principal: principalMaster}, &replogv1.DeleteSecrets{Owner: id.User, All: true})
+		}
+	}
+	t.replaceSettings(settings)
+	return &View{s: t.commit()}
+}
+
+// makeRoomForSignIn removes the user's expired tokens from single sign-on. At the user's limit, it removes the token
+// that would expire next. It changes nothing if it fails.
+func (t *tx) makeRoomForSignIn(user string) (Result, bool) {
+	own, inUse := t.signOnTokens(user), t.tokensInUse()
+	slices.SortStableFunc(own, func(a, b *model.Token) int { return cmp.Compare(a.ExpiresTick, b.ExpiresTick) })
+	left := len(own)
+	for _, tok := range own {
+		isSurplus := tok.Expired(t.tick) || left >= model.MaxSignOnTokens
+		if isSurplus && !inUse[tok.ID] {
+			t.removeToken(tok.ID)
+			left--
+		}
+	}
+	switch {
+	case left < len(own):
+	case left >= model.MaxSignOnTokens:
+		return reject(model.RejectTooMany, "running Spark applications use all %d tokens of %s: stop one of them",
+			left, user), false
+	case t.tokens.n >= model.MaxTokens-model.ReservedTokens && !t.dropExpired():
+		return reject(model.RejectTooMany, "the cluster has %d tokens, which is the limit for single sign-on: "+
+			"ask an operator to revoke unused tokens", t.tokens.n), false
+	}
+	return Result{}, true
+}
+
+func (t *tx) signOnTokens(user string) []*model.Token {
+	return slices.DeleteFunc(t.tokens.collect(nil), func(tok *model.Token) bool {
+		return tok.Name != user || tok.CreatedBy != model.SignOnCreator
+	})
+}
+
+// linkUser gives a name to a person on an operator's word. Without a subject, it confirms the user's own identity.
+func (t *tx) linkUser(c *replogv1.Command, p *replogv1.LinkUser) Result {
+	identity := model.Identity{User: p.GetName(), Issuer: p.GetIssuer(), Subject: p.GetSubject(), Linked: true}
+	old, hadIdentity := t.meta.settings.Identity(identity.User)
+	if identity.Subject == "" {
+		if !hadIdentity {
+			return reject(model.RejectInvalid, "%.64q has never signed in with single sign-on: "+
+				"add the --subject that the sign-in page shows to that person", identity.User)
+		}
+		identity.Issuer, identity.Subject = old.Issuer, old.Subject
+	}
+	owner, hasUser := t.meta.settings.IdentityOf(identity.Issuer, identity.Subject)
+	if hasUser && owner.User != identity.User {
+		return reject(model.RejectNameTaken, "that person already signs in as %s: first run `hearth user remove %[1]s`",
+			owner.User)
+	}
+	settings := t.meta.settings.WithIdentities(identity)
+	if res, ok := checkSettings(&settings); !ok {
+		return res
+	}
+	t.replaceSettings(settings)
+	t.auditLine(c, "link user", describeIdentity(identity))
+	if !hasUser { // any earlier sign-ins were another person's
+		for _, tok := range t.signOnTokens(identity.User) {
+			t.revokeToken(c, &replogv1.RevokeToken{Id: string(tok.ID)})
+		}
+	}
+	return Result{}
+}
+
+func describeIdentity(id model.Identity) string {
+	return model.TrimReason(fmt.Sprintf("%s, subject %s of %s", id.User, id.Subject, id.Issuer))
+}
+
+// replaceSettings stores settings that differ from the current ones at most in their groups and identities.
+func (t *tx) replaceSettings(next model.Settings) {
+	if !next.Equal(*t.meta.settings) {
+		t.meta.settings = &next
+		t.changedOnce(ChangeSettings)
+	}
+}

@@ -1,0 +1,195 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+const testIssuer = "https://id.example.org"
+
+// signIn gives a person a token that tokenID(token) names, for a minute. Of the groups a and b, they are in memberOf.
+func signIn(subject, name, token string, memberOf ...string) *replogv1.Command {
+	others := slices.DeleteFunc([]string{"a", "b"}, func(g string) bool { return slices.Contains(memberOf, g) })
+	return &replogv1.Command{Principal: "m1", Kind: &replogv1.Command_SignIn{SignIn: &replogv1.SignIn{
+		Issuer: testIssuer, Subject: subject, Name: name, Role: "submitter", Hash: hashOf(token), LifetimeMs: 60_000,
+		MemberOf: memberOf, NotMemberOf: others, From: "192.0.2.7",
+	}}}
+}
+
+func linkUser(name, subject string) *replogv1.Command {
+	link := &replogv1.LinkUser{Name: name, Issuer: testIssuer, Subject: subject}
+	return &replogv1.Command{Principal: "root", Kind: &replogv1.Command_LinkUser{LinkUser: link}}
+}
+
+// wantHolder checks who has a token. user is empty if nobody should.
+func (w *world) wantHolder(token, user string) {
+	w.t.Helper()
+	got := ""
+	if tok, ok := w.v().TokenByID(tokenID(token)); ok {
+		got = tok.Name
+	}
+	if got != user {
+		w.t.Errorf("the token %s belongs to %q, want %q", token, got, user)
+	}
+}
+
+func TestSignIn_BindsTheNameToIssuerAndSubject(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(signIn("1", "ann", "first", "a"))
+	w.must(signIn("1", "bob", "renamed", "b"))
+	w.wantHolder("renamed", "ann")
+	if res := w.must(signIn("1", "ann", "first", "a")); !res.Repeated {
+		t.Error("a repeated confirmation was applied again")
+	}
+	if diff := cmp.Diff([]string{"b"}, w.v().Settings().GroupsOf("ann")); diff != "" {
+		t.Errorf("her groups (-want +got):\n%s", diff)
+	}
+	w.rejected(signIn("2", "ann", "other subject"), model.RejectNameTaken)
+	otherIssuer := signIn("1", "ann", "other issuer")
+	otherIssuer.GetSignIn().Issuer += "/other"
+	w.rejected(otherIssuer, model.RejectNameTaken)
+	w.rejected(signIn("2", "eve", "first"), model.RejectTokenExists)
+	w.rejected(signIn("", "eve", "no subject"), model.RejectInvalid)
+	w.rejected(signIn("2", "eve", "bad group", "x.member"), model.RejectInvalid)
+}
+
+func TestSignIn_RefusesReservedNames(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for _, name := range []string{"", "root", "nobody", "hearth-jobs", "master", "first-operator", "http", "worker-1", "..", "-rf", "1000", "Ann", "a b", "a/b"} {
+		w.rejected(signIn("1", name, "token"), model.RejectNameTaken)
+	}
+}
+
+func TestSignIn_TakesOverNoUser(t *testing.T) {
+	t.Parallel()
+	set := func(name, value string) func(*world) { return func(w *world) { w.must(setting(name, value)) } }
+	as := func(c *replogv1.Command) func(*world) {
+		return func(w *world) { w.must(asSubmitter("ann", "certificate", c)) }
+	}
+	for trace, leave := range map[string]func(*world){
+		"token":             func(w *world) { w.must(createToken("ann", model.RoleViewer, 0)) },
+		"token in capitals": func(w *world) { w.must(createToken("Ann", model.RoleViewer, 0)) },
+		"removal":           func(w *world) { w.must(removeUser("ann")) },
+		"link":              func(w *world) { w.must(linkUser("ann", "2")) },
+		"secret":            as(setSecret("ann", "db", "1", "")),
+		"job":               as(regApp(serviceSpec(1))),
+		"membership":        set("group.admins.member.ann", "true"),
+		"queue":             set("queue.default.users", "ann"),
+		"limit":             set("user.ann.max_cores", "100"),
+	} {
+		t.Run(trace, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			leave(w)
+			w.rejected(signIn("1", "ann", "new"), model.RejectNameTaken)
+			w.must(linkUser("ann", "1"))
+			w.must(signIn("1", "", "new"))
+			w.wantHolder("new", "ann")
+		})
+	}
+}
+
+func TestSignIn_BoundsTokens(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(signIn("1", "ann", "in use"))
+	w.must(createToken("ann", model.RoleSubmitter, 1000))
+	w.must(asSubmitter("ann", string(tokenID("in use")), regApp(sparkSpec())))
+	for i := range model.MaxSignOnTokens {
+		w.after(1)
+		w.must(signIn("1", "ann", fmt.Sprint(i)))
+	}
+	w.wantHolder("0", "")
+	w.wantHolder("1", "ann")
+	w.after(60_000)
+	w.must(signIn("1", "ann", "next week"))
+	w.wantHolder("15", "")
+	w.wantHolder("in use", "ann")
+	w.wantHolder("ann", "ann") // `hearth user renew` needs an operator's expired token
+
+	w.must(revokeToken(hashOf("ann")))
+	for i := 2; i < model.MaxTokens-model.ReservedTokens; i++ {
+		w.must(createToken(fmt.Sprint("service", i), model.RoleViewer, 0))
+	}
+	w.rejected(signIn("2", "bob", "bob"), model.RejectTooMany)
+	w.must(createToken("emergency", model.RoleOperator, 0))
+}
+
+func TestLinkUser_EndsTheEarlierPersonsSignIns(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.rejected(linkUser("ann", ""), model.RejectInvalid)
+	w.must(signIn("1", "ann", "old"))
+	w.must(createToken("ann", model.RoleSubmitter, 0))
+	w.rejected(linkUser("bob", "1"), model.RejectNameTaken)
+	w.rejected(linkUser("bob", "two\nlines"), model.RejectInvalid)
+	w.must(linkUser("ann", ""))
+	w.wantHolder("old", "ann")
+	w.must(linkUser("ann", "2"))
+	w.wantHolder("old", "")
+	w.wantHolder("ann", "ann")
+	w.rejected(signIn("1", "ann", "again"), model.RejectNameTaken)
+}
+
+func TestSignIn_RestoreKeepsCurrentIdentities(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod")
+	w.must(signIn("1", "ann", "ann"))
+	backup := w.v()
+	w.must(removeUser("ann"))
+	w.must(signIn("2", "bob", "bob"))
+	w.install(w.v().Restored(backup, Rollback{Wall: startWall}))
+	w.rejected(signIn("1", "ann", "back"), model.RejectNameTaken)
+	w.must(signIn("2", "", "again"))
+
+	rebuilt := newCluster(t, "new")
+	rebuilt.install(rebuilt.v().Restored(w.v(), Rollback{Wall: startWall}))
+	rebuilt.must(signIn("2", "", "elsewhere"))
+	rebuilt.wantHolder("elsewhere", "bob")
+}
+
+func TestSignIn_BeforeTheRestoreOfALostClusterTakesOverNoUser(t *testing.T) {
+	t.Parallel()
+	lost := newCluster(t, "lost")
+	lost.must(createToken("airflow", model.RoleSubmitter, 0))
+	lost.must(asSubmitter("airflow", "certificate", setSecret("airflow", "db", "real", "")))
+	lost.must(linkUser("ann", "1"))
+	lost.must(linkUser("bob", "2"))
+
+	w := newCluster(t, "new")
+	w.must(signIn("1", "ann", "ann's"))
+	w.must(signIn("2", "bob.smith", "bob's"))
+	w.must(signIn("3", "airflow", "mallory's", "a"))
+	w.must(asSubmitter("airflow", "certificate", setSecret("airflow", "planted", "fake", "")))
+	w.must(signIn("4", "zoe", "zoe's"))
+	before := w.v()
+	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
+
+	for token, holder := range map[string]string{"ann's": "ann", "bob's": "", "mallory's": "", "zoe's": "zoe", "airflow": "airflow"} {
+		w.wantHolder(token, holder)
+	}
+	want := []model.Identity{
+		{User: "ann", Issuer: testIssuer, Subject: "1", Linked: true},
+		{User: "bob", Issuer: testIssuer, Subject: "2", Linked: true},
+		{User: "zoe", Issuer: testIssuer, Subject: "4"},
+	}
+	if diff := cmp.Diff(want, w.v().Settings().Identities); diff != "" {
+		t.Errorf("identities (-want +got):\n%s", diff)
+	}
+	_, hasReal := w.v().Secret("airflow", "db")
+	_, hasPlanted := w.v().Secret("airflow", "planted")
+	if groups := w.v().Settings().GroupsOf("airflow"); !hasReal || hasPlanted || len(groups) > 0 {
+		t.Errorf("airflow has its secret: %t, Mallory's secret: %t, and his groups %q", hasReal, hasPlanted, groups)
+	}
+	if _, ok := before.TokenByID(tokenID("mallory's")); !ok {
+		t.Error("the restore has changed the view from which it started")
+	}
+}
