@@ -45,8 +45,8 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 	}
 	who, err := auth.AuthorizeHTTP(c.deps.Access, r, model.RoleSubmitter)
 	if token != "" && errors.Is(err, model.ErrUnauthenticated) { // getOrCreate() reuses a session and its token
-		err = fmt.Errorf("%w. If you have a new login, call spark.stop() and connect again: "+
-			"a session keeps its first token", err)
+		err = fmt.Errorf("%w. If you have a new login, call spark.stop() and connect again, "+
+			"unless the session is from hearth_spark.connect(), which uses the new token by itself", err)
 	}
 	return connect.Caller{
 		User:  who.Principal,

@@ -63,8 +63,10 @@ func sessionEnded(id model.JobID, reason string) error {
 
 // interrupted explains why a call to a server has ended with err.
 func interrupted(call *http.Request, err error) error {
-	if cause := context.Cause(call.Context()); errors.Is(cause, model.ErrUnauthenticated) {
-		return cause
+	if errors.Is(context.Cause(call.Context()), model.ErrUnauthenticated) {
+		// The client reattaches to its query. That succeeds if its user has logged in again meanwhile, and otherwise
+		// fails with the reason.
+		return fmt.Errorf("%w: the token of this call has expired or was revoked", model.ErrUnavailable)
 	}
 	return fmt.Errorf("%w: lost the connection to the Spark Connect server: %w", model.ErrUnavailable, err)
 }

@@ -265,7 +265,7 @@ func TestProxy_EndsInterruptedCall(t *testing.T) {
 	}{
 		"server exits":  {func(_ *rig, s *grpc.Server) { s.Stop() }, codes.Unavailable},
 		"silent worker": {func(r *rig, _ *grpc.Server) { r.net.Isolate("worker") }, codes.Unavailable},
-		"revoked token": {func(r *rig, _ *grpc.Server) { r.cluster.revoked.Store(true) }, codes.Unauthenticated},
+		"revoked token": {func(r *rig, _ *grpc.Server) { r.cluster.revoked.Store(true) }, codes.Unavailable},
 		"revoked token without a leader": {func(r *rig, _ *grpc.Server) {
 			r.cluster.leaderless.Store(true)
 			r.cluster.revoked.Store(true)
@@ -285,6 +285,9 @@ func TestProxy_EndsInterruptedCall(t *testing.T) {
 				r.wantStatus(stream, tc.want, "hearth: ")
 				if took := time.Since(start); r.cluster.revoked.Load() && took > 10*time.Second {
 					t.Errorf("the call outlived its token by %s, want at most 10s", took)
+				}
+				if name == "revoked token" { // the client retries, perhaps with a new token
+					r.wantStatus(r.call(executePlan), codes.Unauthenticated, "hearth: ")
 				}
 			})
 		})

@@ -1,6 +1,7 @@
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partialmethod
+from pathlib import Path
 from typing import Any
 
 import grpc
@@ -12,10 +13,15 @@ class FailoverChannel:
     After a call has failed with UNAVAILABLE, later calls go to the next master. PySpark retries that call, and
     reattaches to its query. One gRPC channel can have several addresses too, but it verifies all certificates against
     one name, and the masters need not share a name.
+
+    Each call has the token that token_file holds at that moment, so a session continues after `hearth login`. PySpark
+    itself would keep the headers of a query for as long as the query runs.
     """
 
-    def __init__(self, channels: list[grpc.Channel]) -> None:
+    def __init__(self, channels: list[grpc.Channel], token_file: Path | None) -> None:
         self._channels = channels
+        self._token_file = token_file
+        self._token = token_file.read_text().strip() if token_file else ""
         self._current = 0
 
     def _method(self, kind: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
@@ -23,6 +29,7 @@ class FailoverChannel:
 
         def call(request: Any, **options: Any) -> Any:
             master = self._current
+            options["metadata"] = [*(options.get("metadata") or ()), *self._authorization()]
             with self._watch(master):
                 response = methods[master](request, **options)
             return self._watch_stream(master, response) if kind == "unary_stream" else response
@@ -32,6 +39,13 @@ class FailoverChannel:
     unary_unary = partialmethod(_method, "unary_unary")
     unary_stream = partialmethod(_method, "unary_stream")
     stream_unary = partialmethod(_method, "stream_unary")
+
+    def _authorization(self) -> list[tuple[str, str]]:
+        if not self._token_file:
+            return []
+        with suppress(OSError):  # after `hearth logout`, the last token stays valid
+            self._token = self._token_file.read_text().strip()
+        return [("authorization", "Bearer " + self._token)]
 
     @contextmanager
     def _watch(self, master: int) -> Iterator[None]:

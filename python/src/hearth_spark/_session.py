@@ -60,8 +60,7 @@ class MastersChannelBuilder(ChannelBuilder):
         super().__init__(CHANNEL_OPTIONS, {self.PARAM_USER_ID: connection["user"], "hearth-server": server["job"]})
         self._addrs: list[str] = connection["addrs"]
         self._ca_file: str = connection["ca_file"]
-        if connection["token_file"]:
-            self.set("authorization", "Bearer " + Path(connection["token_file"]).read_text().strip())
+        self._token_file = Path(connection["token_file"]) if connection["token_file"] else None
 
     @property
     def host(self) -> str:
@@ -69,9 +68,9 @@ class MastersChannelBuilder(ChannelBuilder):
 
     def toChannel(self) -> FailoverChannel:
         if not self._ca_file:
-            return FailoverChannel([self._insecure_channel(addr) for addr in self._addrs])
+            return FailoverChannel([self._insecure_channel(addr) for addr in self._addrs], self._token_file)
         credentials = grpc.ssl_channel_credentials(Path(self._ca_file).read_bytes())
-        return FailoverChannel([self._secure_channel(addr, credentials) for addr in self._addrs])
+        return FailoverChannel([self._secure_channel(addr, credentials) for addr in self._addrs], self._token_file)
 
 
 class Session:
