@@ -43,6 +43,7 @@ type MasterConfig struct {
 	TLS       TLS
 	HTTP      HTTP
 	Access    Access
+	OIDC      OIDC
 	Scheduler Scheduler
 	Uploads   Uploads
 	Archive   Archive
@@ -383,6 +384,7 @@ func DefaultMaster() MasterConfig {
 		},
 		HTTP:   HTTP{ClientAuth: ClientAuthAuto},
 		Access: Access{Tokens: TokensOptional},
+		OIDC:   DefaultOIDC(),
 		Scheduler: Scheduler{
 			WorkerFailedTimeout: 4 * time.Second, WorkerUnreachableTimeout: time.Minute,
 			SingletonLease: 10 * time.Second,

@@ -137,7 +137,7 @@ func texts(val cty.Value, v value) (parts []string, rule string) {
 		return parts, ""
 	case v.shape == mapping:
 		if t.IsObjectType() || t.IsMapType() {
-			return pairs(val)
+			return pairs(val, v)
 		}
 		return nil, fmt.Sprintf("must be an object, as in { name = \"value\" }, not %s", t.FriendlyName())
 	default:
@@ -147,9 +147,9 @@ func texts(val cty.Value, v value) (parts []string, rule string) {
 
 // pairs converts an object to "name=value" texts, sorted by name; a list becomes
 // "name=a,b".
-func pairs(val cty.Value) (parts []string, rule string) {
+func pairs(val cty.Value, v value) (parts []string, rule string) {
 	for name, elem := range val.AsValueMap() {
-		if strings.Contains(name, "=") {
+		if strings.Contains(name, "=") && !v.splitsAtLast {
 			return nil, fmt.Sprintf("the name %q must not contain =", clip(name))
 		}
 		s, ok := primitive(elem)

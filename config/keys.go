@@ -127,6 +127,7 @@ func masterKeys(c *MasterConfig) []key {
 		usage: "whether clients need an access token: optional or required; must match on all masters",
 		value: enumValue(&c.Access.Tokens, TokensOptional, TokensRequired),
 	})
+	keys = append(keys, oidcKeys(&c.OIDC)...)
 	return append(keys, logKeys(&c.Log)...)
 }
 

@@ -98,7 +98,13 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 		},
 		HTTP:   HTTP{ClientAuth: ClientAuthOptional, CertFile: "/ui.pem", KeyFile: "/ui-key.pem"},
 		Access: Access{Tokens: TokensRequired},
-		TLS:    TLS{Dir: "/etc/hearth/tls", CAFile: "/etc/hearth/ca.pem", CertFile: "/etc/hearth/master.pem", KeyFile: "/etc/hearth/master.key"},
+		OIDC: OIDC{
+			Issuer: "https://id.example.org", ClientID: "hearth", ClientSecretFile: "/oidc.secret", CAFile: "/id.pem",
+			Scopes: []string{"groups", "profile"}, NameClaim: "email", GroupsClaim: "roles", TokenLifetime: model.Day,
+			Roles:  map[string]model.Role{"cn=analysts,ou=groups": model.RoleSubmitter, "/platform": model.RoleOperator},
+			Groups: map[string]string{"cn=analysts,ou=groups": "analysts"},
+		},
+		TLS: TLS{Dir: "/etc/hearth/tls", CAFile: "/etc/hearth/ca.pem", CertFile: "/etc/hearth/master.pem", KeyFile: "/etc/hearth/master.key"},
 		Scheduler: Scheduler{
 			WorkerFailedTimeout: 8 * time.Second, WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second,
 		},

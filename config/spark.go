@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-const maxSparkSecretBytes = 4 << 10
+const maxSecretLineBytes = 4 << 10
 
 // ReadSparkSecret reads the value of spark.authenticate.secret from a file, without surrounding
 // white space. It returns "" if path is empty, and rejects a file that other users can access.
@@ -19,18 +19,22 @@ func ReadSparkSecret(path string) (model.Secret, error) {
 	if path == "" {
 		return "", nil
 	}
-	text, err := readRegular(path, maxSparkSecretBytes)
+	return readSecretLine("spark.secret_file", path, "the value of spark.authenticate.secret")
+}
+
+// readSecretLine reads the file of a key. content says what the file should have, for an error.
+func readSecretLine(field, path, content string) (model.Secret, error) {
+	text, err := readRegular(path, maxSecretLineBytes)
 	if err != nil {
-		return "", fmt.Errorf("spark.secret_file %s: %w", path, err)
+		return "", fmt.Errorf("%s %s: %w", field, path, err)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o007 != 0 {
-		return "", fmt.Errorf("spark.secret_file %s: mode %04o allows access by all users; run chmod 600",
-			path, info.Mode().Perm())
+		return "", fmt.Errorf("%s %s: mode %04o allows access by all users; run chmod 600",
+			field, path, info.Mode().Perm())
 	}
 	secret := strings.TrimSpace(string(text))
 	if secret == "" || strings.ContainsAny(secret, "\x00\r\n") || secret != strings.ToValidUTF8(secret, "") {
-		return "", fmt.Errorf(
-			"spark.secret_file %s: must contain the value of spark.authenticate.secret as one line of text", path)
+		return "", fmt.Errorf("%s %s: must contain %s as one line of text", field, path, content)
 	}
 	return model.Secret(secret), nil
 }

@@ -59,6 +59,7 @@ func (v *validator) master(c *MasterConfig) {
 	v.network(c.Network.Network, c.TLS)
 	v.gossipKey(c.Network.Network, c.TLS, c.GossipKeyFile())
 	v.tokens(c)
+	v.oidc(c)
 	v.secrets(c)
 	v.archive(c.Archive)
 	v.ports([]port{

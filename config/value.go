@@ -29,6 +29,8 @@ type value struct {
 	separator string
 	// onePerFlag keeps a list's flag from being split, so that it must be repeated.
 	onePerFlag bool
+	// splitsAtLast lets the names of a mapping contain "=", instead of its values.
+	splitsAtLast bool
 	// set parses and stores the value. Its error becomes Problem.Rule.
 	set func(parts []string) error
 	// text formats the current value in flag syntax.

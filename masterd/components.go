@@ -3,7 +3,6 @@ package masterd
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -299,7 +298,7 @@ func (m *Master) wireServices() {
 		},
 		Access: &endpoint.AccessService{
 			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access,
-			SparkTLS: m.cfg.Spark.TLS != nil, SecretService: secrets,
+			SparkTLS: m.cfg.Spark.TLS != nil, SecretService: secrets, Issuer: m.cfg.SignOn.Issuer,
 		},
 		Explain: &endpoint.ExplainService{View: view, Views: m.views, Wall: m.deps.Wall},
 		Snapshots: &endpoint.SnapshotService{
@@ -324,14 +323,10 @@ func (m *Master) wireServices() {
 }
 
 func (m *Master) wireWebhooks(secrets *endpoint.SecretService) {
-	proxy := http.ProxyFromEnvironment
-	if m.deps.Network != nil {
-		proxy = nil // a simulated network cannot reach it
-	}
 	service := &endpoint.WebhookService{Secrets: secrets}
 	m.webhooks = &recurring.Webhooks{
 		View: m.fsm.View, Wall: m.deps.Wall, URL: service.URL, WebURL: m.webURL,
-		Transport: recurring.NewTransport(m.deps.dial, proxy),
+		Transport: m.outboundTransport(),
 	}
 	service.Delivery = m.webhooks
 	m.services.Webhooks = service

@@ -63,6 +63,7 @@ type Config struct {
 	// locally.
 	TokensRequired bool
 
+	SignOn  SignOnConfig
 	Spark   SparkConfig
 	Uploads config.Uploads
 	Archive config.Archive
@@ -85,6 +86,8 @@ type Deps struct {
 	// Certificate returns the validity period of the local certificate for metrics. It is nil
 	// without TLS.
 	Certificate func() (from, until time.Time)
+	// Trust returns ca.pem and revoked.pem for the logins from single sign-on, which alone needs it.
+	Trust func() (ca, revoked []byte, err error)
 	// Network replaces the operating system's network in simulations. It may be nil.
 	Network gossip.Transport
 	// Wall returns the wall-clock time, which is only used for display and schedules. It defaults to time.Now.

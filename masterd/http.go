@@ -105,7 +105,7 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 	dialSelf := func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }
 	handler := web.New(web.Config{
 		Source: m.webSource, Cache: m.metrics.board, Metrics: m.metrics.handler(),
-		Gate: gate, Actions: endpoint.WebActions{Policy: m.access, Conn: dialSelf},
+		Gate: gate, SignOn: m.newSignOn(), Actions: endpoint.WebActions{Policy: m.access, Conn: dialSelf},
 		Proxy: m.proxyConfig(), History: m.userServers.HistoryUI,
 		Audit: m.access.Note, Limited: m.limited, PublicURL: m.cfg.PublicURL,
 		SparkAddr: m.SparkAddr(), ConnectAddr: publicAddr(m.SparkConnectAddr(), m.cfg.PublicURL, m.deps.ServerTLS),

@@ -2,6 +2,7 @@
 //
 //	ca          issues, renews and revokes certificates, and sets their lifetimes
 //	tlsconf     builds TLS configurations, and verifies the identity of a peer
+//	oidc        asks an OpenID Connect provider who somebody is
 //	secretkeys  encrypts users' secrets
 //	limit       bounds what a peer can take from a daemon
 //

@@ -162,18 +162,25 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: body})
 		return
 	}
+	if err := h.openSession(w, r, token, next); err != nil {
+		h.fail(w, r, err)
+	}
+}
+
+// openSession responds to a form that has yielded a valid token. next is a local path.
+func (h *Handler) openSession(w http.ResponseWriter, r *http.Request, token, next string) error {
 	session, err := h.newSession(r, token)
 	if err != nil {
-		h.fail(w, r, err)
-		return
+		return err
 	}
 	http.SetCookie(w, h.cookie(r, session))
 	if strings.HasPrefix(next, "/proxy/") { // contentPolicy stops a form's redirects at the proxy's origin
 		w.Header().Set("Refresh", "0; url="+next)
 		plain(w, http.StatusOK, "logged in")
-		return
+		return nil
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
+	return nil
 }
 
 // logout deletes the session cookie. The token stays valid.

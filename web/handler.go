@@ -28,6 +28,8 @@ type Config struct {
 	// Gate authenticates requests, except health checks and static files. If it is nil, all
 	// requests are allowed.
 	Gate Gate
+	// SignOn is nil if single sign-on is off. It needs a Gate and Secure.
+	SignOn SignOn
 	// Actions changes the cluster.
 	Actions Actions
 	// Proxy is nil if the reverse proxy is disabled.
@@ -61,7 +63,7 @@ type Handler struct {
 	mux    *http.ServeMux
 	ended  endedCache
 
-	requests, scrapes, viewers, logs, follows, bodies, actions, proxied *limit.Pool
+	requests, scrapes, viewers, logs, follows, bodies, actions, proxied, signIns *limit.Pool
 
 	turns *limit.Queue
 }
@@ -78,6 +80,7 @@ func New(cfg Config) *Handler {
 		bodies:   limit.NewPool("HTTP request bodies", maxBodies, cfg.Limited),
 		actions:  limit.NewPool("HTTP changes", maxActions, cfg.Limited),
 		proxied:  limit.NewPool("proxied requests", maxProxied, cfg.Limited),
+		signIns:  limit.NewPool("sign-in requests", maxSignIns, cfg.Limited),
 		turns:    limit.NewQueue("HTTP requests", cfg.Limited),
 	}
 	h.pages = sync.OnceValue(func() map[string]*template.Template {
@@ -85,6 +88,7 @@ func New(cfg Config) *Handler {
 	})
 	h.mux = http.NewServeMux()
 	h.registerPublic()
+	h.registerSignOn()
 	h.registerPages()
 	h.registerProtected()
 	h.registerActions()

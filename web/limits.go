@@ -29,6 +29,8 @@ const (
 	maxBodies = 128
 	// maxActions limits concurrent changes, which wait for the leader.
 	maxActions = 16
+	// maxSignIns limits concurrent steps of single sign-on that wait for the provider.
+	maxSignIns = 64
 	// maxProxied limits concurrent requests to the UIs of Spark drivers.
 	maxProxied       = 64
 	maxProxiedHeader = 64 << 10

@@ -41,6 +41,8 @@ type frame struct {
 	// balancer, and so unable to reach the addresses of daemons. render sets both.
 	Viewer api.Reader
 	Direct bool
+	// SignOn is set if the master offers single sign-on. render sets it.
+	SignOn bool
 	Body   any
 }
 
@@ -68,6 +70,7 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name 
 		f.Login = readerOf(r)
 	}
 	f.Viewer, f.Direct = readerOf(r), h.cfg.PublicURL == "" && !forwarded(r)
+	f.SignOn = h.cfg.SignOn != nil
 	var b bytes.Buffer
 	if err := h.pages()[name].ExecuteTemplate(&b, "layout", f); err != nil {
 		h.cfg.Logger.Error("failed to render page", "page", name, "err", err)
@@ -87,7 +90,7 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
 		"overview", "jobs", "job", "log", "search", "schedules", "schedule", "workers", "worker", "queues", "usage",
-		"masters", "secrets", "users", "error", "banner", "login", "self",
+		"masters", "secrets", "users", "error", "banner", "login", "signin", "self",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}

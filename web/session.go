@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/model"
 )
@@ -25,10 +26,7 @@ import (
 // value that the browser has sent with the login. forms.js keeps it in localStorage, which browsers separate by port.
 // A browser without scripts has the empty key.
 
-const (
-	plainCookie     = "hearth_session"
-	sessionLifetime = 12 * time.Hour
-)
+const plainCookie = "hearth_session"
 
 // cookieName returns the name of the session cookie. The prefix __Host- needs TLS. It keeps a page on
 // another port, such as a Spark UI, from overriding the cookie with one that has a longer path.
@@ -53,7 +51,7 @@ func (h *Handler) newSession(r *http.Request, token string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	content := fmt.Appendf(nil, "%d %s %s", time.Now().Add(sessionLifetime).Unix(), formKeyHash(r), token)
+	content := fmt.Appendf(nil, "%d %s %s", time.Now().Add(api.SessionLifetime).Unix(), formKeyHash(r), token)
 	return string(id) + "." + base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, content, clientAddress(r))), nil
 }
 

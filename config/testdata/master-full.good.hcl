@@ -47,6 +47,19 @@ access {
   tokens = "required"
 }
 
+oidc {
+  issuer             = "https://id.example.org"
+  client_id          = "hearth"
+  client_secret_file = "/oidc.secret"
+  ca_file            = "/id.pem"
+  scopes             = ["profile", "groups"]
+  name_claim         = "email"
+  groups_claim       = "roles"
+  roles              = { "cn=analysts,ou=groups" = "submitter", "/platform" = "operator" }
+  groups             = { "cn=analysts,ou=groups" = "analysts" }
+  token_lifetime     = "1d"
+}
+
 http {
   client_auth = "optional"
   cert_file   = "/ui.pem"

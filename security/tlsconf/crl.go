@@ -73,3 +73,13 @@ func readRevoked(caFile string, authorities []*x509.Certificate) (revoked, error
 	}
 	return out, nil
 }
+
+// Trust returns what a client needs to verify the cluster: the result of Authorities, and the content of RevokedFile,
+// which is empty if there is none.
+func (s *Source) Trust() (ca, lists []byte, err error) {
+	lists, err = os.ReadFile(revokedPath(s.files.CAFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return s.Authorities(), lists, err
+}

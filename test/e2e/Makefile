@@ -16,7 +16,7 @@ all short long upgrade: export HEARTH_E2E_SECURE := $(SECURE)
 # These tests have their own targets, here and in test/bench.
 SKIP_OTHERS := -skip '^Test(Soak_|Systemd_|Upgrade_|Failover_ComparedWithEtcd)'
 
-all: build e2e-tools ## run all tests without Spark, and assert their timings (RUN=regexp; SECURE=1 for TLS and tokens)
+all: build e2e-tools java-tools ## run all tests without Spark, and assert their timings (RUN=regexp; SECURE=1 for TLS and tokens)
 	$(TIMED) $(E2E_TEST) $(SKIP_OTHERS) $(if $(value RUN),-v $(call run,))
 
 # The tests mostly wait, so their packages run concurrently.
@@ -25,7 +25,7 @@ concurrent_test = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-p 4 $(call time
 short: build e2e-tools $(TOOLS)/gotestsum ## run those of make ci
 	@$(call concurrent_test,-tags e2e -short $(call run,.) $(E2E))
 
-long: build e2e-tools $(TOOLS)/gotestsum ## run the others
+long: build e2e-tools java-tools $(TOOLS)/gotestsum ## run the others
 	@$(call concurrent_test,-tags e2e $(call long_tests,-tags e2e $(E2E)))
 
 SOAK ?= 5m

@@ -50,6 +50,11 @@ func webEntries() []entry {
 		{name: "GET /static/{name}", kind: reads, request: id("hearth.css")},
 		{name: "GET /login", kind: reads, request: plain},
 		{name: "POST /login", kind: findsNothing, request: plain},
+		{name: "GET /signin", kind: findsNothing, request: plain},
+		{name: "GET /signin/callback", kind: findsNothing, request: plain},
+		{name: "POST /signin/confirm", kind: findsNothing, request: plain},
+		{name: "POST /signin/terminal", kind: findsNothing, request: plain},
+		{name: "GET /signin/terminal", kind: findsNothing, request: plain},
 		{name: "POST /logout", kind: reads, request: plain},
 
 		{name: "GET /{$}", kind: lists, request: plain},

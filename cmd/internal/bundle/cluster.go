@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
@@ -251,7 +252,7 @@ func readCredential(path string) (string, error) {
 // that have lost their data could not tell whether it was revoked.
 func (c *Cluster) Login() (f loginfile.File, err error) {
 	name := cmp.Or(c.DNSName, c.Masters[0])
-	f = loginfile.File{
+	f.Login = api.Login{
 		User: c.Operator, Role: model.RoleOperator, Masters: c.grpcAddrs(),
 		Connect: HostPort(name, ConnectPort), Web: "https://" + HostPort(name, config.DefaultMasterHTTPPort),
 	}

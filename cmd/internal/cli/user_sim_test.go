@@ -38,24 +38,29 @@ const teamUploadRetention = time.Minute
 func runTeam(t *testing.T, masters int, test func(*testing.T, team), gossipKeys ...[]byte) {
 	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		ca, key := testca.New(t), filepath.Join(t.TempDir(), "key")
-		secretkeys.AddKey(key)
-		c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
-			src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
-			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()
-			deps.GossipKeys = gossipKeys
-			cfg.TokensRequired, cfg.SecretsKeyFile = true, key
-			cfg.Uploads.Retention = teamUploadRetention
-			cfg.Spark.Connect.Servers.IdleTimeout = time.Hour
-			cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open, cfg.Spark.Connect.Servers.Version = true, true, "4.1"
-		}
-		c.StartMasters(masters)
-		leader := c.Settled(20 * time.Second)
-		m := append(c.Masters(leader), leader)[0]
-		x := team{newSimCLI(t, c, m), m, ca}
-		x.s.Env = []string{config.EnvTLSDir + "=" + ca.Issue(t, tlsconf.RoleMaster, "admin", time.Hour)}
-		test(t, x)
+		test(t, startTeam(t, c, masters, func(_ *masterd.Config, deps *masterd.Deps) { deps.GossipKeys = gossipKeys }))
 	})
+}
+
+func startTeam(t *testing.T, c *testcluster.Cluster, masters int, tune func(*masterd.Config, *masterd.Deps)) team {
+	t.Helper()
+	ca, key := testca.New(t), filepath.Join(t.TempDir(), "key")
+	secretkeys.AddKey(key)
+	c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
+		src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
+		deps.ServerTLS, deps.ClientTLS, deps.Trust = src.Server(), src.Client(), src.Trust
+		cfg.TokensRequired, cfg.HTTPCertOptional, cfg.SecretsKeyFile = true, true, key
+		cfg.Uploads.Retention = teamUploadRetention
+		cfg.Spark.Connect.Servers.IdleTimeout = time.Hour
+		cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open, cfg.Spark.Connect.Servers.Version = true, true, "4.1"
+		tune(cfg, deps)
+	}
+	c.StartMasters(masters)
+	leader := c.Settled(20 * time.Second)
+	m := append(c.Masters(leader), leader)[0]
+	x := team{newSimCLI(t, c, m), m, ca}
+	x.s.Env = []string{config.EnvTLSDir + "=" + ca.Issue(t, tlsconf.RoleMaster, "admin", time.Hour)}
+	return x
 }
 
 // invite runs `hearth user` and logs in with the file, in a new home. The login must print the texts.

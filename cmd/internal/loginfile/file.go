@@ -7,28 +7,21 @@ import (
 	"io"
 	"os"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 const (
-	version  = 1
-	maxBytes = 4 << 20 // leaves room for a long revocation list
+	version = 1
+	// MaxBytes bounds a File. It leaves room for a long revocation list.
+	MaxBytes = 4 << 20
 )
 
 // File is the argument of `hearth login`. Whoever has it can act as its user.
 type File struct {
-	// User and Role are only for display. The masters go by the token.
-	User string     `json:"user"`
-	Role model.Role `json:"role"`
-	// Masters are gRPC addresses.
-	Masters []string `json:"masters"`
-	// Connect is the host:port of Spark Connect, and Web the URL of the web UI. Both are optional.
-	Connect string `json:"connect,omitempty"`
-	Web     string `json:"web,omitempty"`
-	// CA and Revoked are the contents of ca.pem and, if there is one, revoked.pem.
-	CA      string       `json:"ca"`
-	Revoked string       `json:"revoked,omitempty"`
-	Token   model.Secret `json:"-"`
+	api.Login
+
+	Token model.Secret `json:"-"`
 }
 
 // encoded reveals the token, which model.Secret would redact.
@@ -64,7 +57,7 @@ func Read(path string) (File, error) {
 	}
 	defer func() { _ = in.Close() }()
 	var e encoded
-	err = json.NewDecoder(io.LimitReader(in, maxBytes)).Decode(&e)
+	err = json.NewDecoder(io.LimitReader(in, MaxBytes)).Decode(&e)
 	if e.Version > version {
 		return File{}, fmt.Errorf("login file %s has format %d: upgrade hearth", path, e.Version)
 	}

@@ -11,13 +11,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 func TestFile_IsPrivateAndComplete(t *testing.T) {
 	token, _ := model.NewBearer(rand.Reader)
 	path := filepath.Join(t.TempDir(), "ann.login")
-	want := File{User: "ann", Role: model.RoleViewer, Masters: []string{"a:1"}, Connect: "a:2", Web: "https://a", CA: "ca", Revoked: "crl", Token: token}
+	want := File{Token: token}
+	want.Login = api.Login{User: "ann", Role: model.RoleViewer, Masters: []string{"a:1"}, Connect: "a:2", Web: "https://a", CA: "ca", Revoked: "crl"}
 	if err := want.Write(path); err != nil {
 		t.Fatal(err)
 	}

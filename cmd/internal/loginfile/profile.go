@@ -17,6 +17,8 @@ type Profile struct {
 	Role    model.Role `json:"role"`
 	Connect string     `json:"connect"`
 	Web     string     `json:"web"`
+	// SignOn is the URL at which the user has signed in, or empty if the token came another way.
+	SignOn string `json:"sign_on,omitempty"`
 	// ClusterID comes from the masters. It tells a renewal from a login to another cluster of the same name.
 	ClusterID string `json:"cluster_id"`
 }

@@ -88,6 +88,10 @@ ready.json once it has joined a cluster.`,
 			if err != nil {
 				return logFatal(log, conf.Log, err)
 			}
+			cfg.SignOn, err = signOnConfig(conf.OIDC)
+			if err != nil {
+				return logFatal(log, conf.Log, err)
+			}
 			m, err := masterd.New(cfg, deps)
 			if err != nil {
 				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", masterPorts(conf).explain(err)))
@@ -156,7 +160,7 @@ func masterDeps(log hclog.Logger, c config.MasterConfig, source *tlsconf.Source)
 		GossipKeys: keys,
 	}
 	if source != nil {
-		d.Certificate = source.Validity
+		d.Certificate, d.Trust = source.Validity, source.Trust
 	}
 	return d, nil
 }
@@ -199,6 +203,19 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 			Fallback: !c.Spark.ReverseProxyPort.Explicit,
 		},
 	}
+}
+
+func signOnConfig(c config.OIDC) (out masterd.SignOnConfig, err error) {
+	if c.Issuer == "" {
+		return out, nil
+	}
+	out.OIDC = c
+	out.ProviderCAs, err = config.SystemRootsWith(c.CAFile)
+	if err != nil {
+		return out, fmt.Errorf("oidc.ca_file %w", err)
+	}
+	out.ClientSecret, err = c.ReadClientSecret()
+	return out, err
 }
 
 func sparkConfig(c config.MasterSpark) (masterd.SparkConfig, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/gofrs/flock"
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
@@ -143,10 +144,10 @@ func lockLogin(ctx context.Context, path string) (*flock.Flock, error) {
 func loginOf(c *demo.Cluster, webURL string) loginfile.File {
 	// Notebooks use a standby, if there is one, so that they still work when the user kills the leader.
 	standby := c.Masters[max(0, slices.IndexFunc(c.Masters, func(m demo.Master) bool { return !m.Leader }))]
-	login := loginfile.File{
+	login := loginfile.File{Login: api.Login{
 		User: client.UserName(), Role: model.RoleOperator,
 		Connect: standby.SparkConnect, Web: webURL,
-	}
+	}}
 	if model.ValidTokenName(login.User) != nil {
 		login.User = "dev"
 	}

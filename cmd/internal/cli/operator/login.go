@@ -37,6 +37,7 @@ type loginFlags struct {
 	caFile, tokenFile string
 	timeout           time.Duration
 	show              bool
+	signOnURL         string // set by signIn
 }
 
 // addresses is the --masters of other commands, without its default.
@@ -55,18 +56,21 @@ func (a *addresses) Set(text string) error {
 func NewLogin(s cmdutil.Streams) *cobra.Command {
 	var f loginFlags
 	cmd := &cobra.Command{
-		Use:   "login [FILE]",
+		Use:   "login [URL | FILE]",
 		Short: "Log in to a cluster, and show how to connect a notebook",
-		Long: `Verify the login file that "hearth user add" has written, and store its addresses,
-CA and token in ~/.config/hearth (or below XDG_CONFIG_HOME), under the cluster's
-name. The masters must use TLS and --tokens required.
+		Long: `Store a cluster's addresses, CA and a token in ~/.config/hearth (or below
+XDG_CONFIG_HOME), under the cluster's name. The masters must use TLS and --tokens
+required. If the cluster has single sign-on, pass the URL of its web UI, and open
+the printed link in any browser. Otherwise pass the file of "hearth user add".
 
 Your first login becomes the current cluster, which commands use without flags.
 A login to another cluster does not change that: switch with "hearth cluster use".
 
-Without FILE, pass --masters and --tls-ca-file, or omit them to replace only the
-token. The token then comes from --token-file, standard input or a prompt.`,
-		Example: "  hearth login ann.login\n" +
+Without an argument, a login from single sign-on signs in again. For any other,
+pass --masters and --tls-ca-file, or omit them to replace only the token. The
+token then comes from --token-file, standard input or a prompt.`,
+		Example: "  hearth login https://hearth.example.org\n" +
+			"  hearth login ann.login\n" +
 			"  hearth login --show\n" +
 			"  hearth login --masters 10.0.0.1,10.0.0.2,10.0.0.3 --tls-ca-file ca.pem",
 		Args: f.checkArgs,
@@ -82,7 +86,7 @@ token. The token then comes from --token-file, standard input or a prompt.`,
 }
 
 func (f *loginFlags) checkArgs(cmd *cobra.Command, args []string) error {
-	for _, arg := range args {
+	for _, arg := range slices.DeleteFunc(slices.Clone(args), isURL) {
 		// Any other error would print the token.
 		if _, err := os.Stat(arg); err != nil && strings.Contains(filepath.Base(arg), "hearth_") {
 			return errors.New("takes a login file; other users can see a token on the command line")
@@ -93,6 +97,10 @@ func (f *loginFlags) checkArgs(cmd *cobra.Command, args []string) error {
 	switch {
 	case f.show && changesLogin:
 		return errors.New("--show takes no login file, --tls-ca-file or --token-file")
+	case len(args) == 1 && isURL(args[0]):
+		if f.tokenFile != "" {
+			return errors.New("single sign-on creates the token: omit --token-file")
+		}
 	case credentials && len(args) > 0:
 		return errors.New("a login file has the CA and the token: omit --tls-ca-file and --token-file")
 	}
@@ -111,11 +119,10 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 		return err
 	}
 	if len(args) == 0 {
-		l, err := f.fromFlags(s)
-		if err != nil {
-			return err
-		}
-		return f.logIn(ctx, s, l)
+		return f.renew(ctx, s)
+	}
+	if isURL(args[0]) {
+		return f.signIn(ctx, s, args[0])
 	}
 	if _, err := bundle.Open(args[0]); err == nil {
 		return cmdutil.Usagef("login: %s is a cluster's directory: run hearth cluster login %[1]s", args[0])
@@ -132,6 +139,23 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 			"and other users may be able to read it: delete it\n", args[0])
 	}
 	return nil
+}
+
+// renew logs in without an argument: in the same way as last time, unless the flags say otherwise.
+func (f *loginFlags) renew(ctx context.Context, s cmdutil.Streams) error {
+	old, err := storedLogin(s, f.name, "")
+	namesNothing := f.tokenFile == "" && len(f.masters) == 0 && !f.show
+	if err == nil && namesNothing {
+		if address := loginfile.ReadProfile(old.LoginDir()).SignOn; address != "" {
+			f.name = old.Cluster
+			return f.signIn(ctx, s, address)
+		}
+	}
+	l, err := f.fromFlags(s)
+	if err != nil {
+		return err
+	}
+	return f.logIn(ctx, s, l)
 }
 
 func checkHome(s cmdutil.Streams) error {
@@ -165,7 +189,9 @@ func (f *loginFlags) fromFile(file loginfile.File, temp string) (l candidate, er
 		return l, err
 	}
 	l.token = file.Token
-	l.profile = loginfile.Profile{User: file.User, Role: file.Role, Connect: file.Connect, Web: file.Web}
+	l.profile = loginfile.Profile{
+		User: file.User, Role: file.Role, Connect: file.Connect, Web: file.Web, SignOn: f.signOnURL,
+	}
 	l.conf, err = f.cluster(config.ClientConfig{Masters: file.Masters, TLS: config.TLS{CAFile: caFile}})
 	return l, err
 }
@@ -227,7 +253,7 @@ func (f *loginFlags) fromFlags(s cmdutil.Streams) (l candidate, err error) {
 		l.profile = loginfile.ReadProfile(old.LoginDir())
 	} else if len(f.masters) == 0 { // the same cluster, but perhaps another user
 		l.profile = loginfile.ReadProfile(old.LoginDir())
-		l.profile.User, l.profile.Role = "", model.RoleNone
+		l.profile.User, l.profile.Role, l.profile.SignOn = "", model.RoleNone, ""
 	}
 	return l, nil
 }
@@ -295,8 +321,8 @@ func (f *loginFlags) cluster(old config.ClientConfig) (config.ClientConfig, erro
 	masters := cmp.Or(f.masters.String(), strings.Join(old.Masters, ","))
 	caFile := cmp.Or(f.caFile, old.TLS.CAFile)
 	if masters == "" || caFile == "" {
-		return old, cmdutil.Usagef("login: ask an operator for a login file; " +
-			"without one, --masters and --tls-ca-file are required")
+		return old, cmdutil.Usagef("login: pass the URL of a cluster with single sign-on, or ask an operator for a " +
+			"login file; without one, --masters and --tls-ca-file are required")
 	}
 	flags := pflag.NewFlagSet("login", pflag.ContinueOnError)
 	config.BindClientFlags(flags)

@@ -30,7 +30,7 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, name string, cluster
 	var text strings.Builder
 	p := loginfile.ReadProfile(login.LoginDir())
 	if url := cmdutil.WebURL(login, cluster); url != "" {
-		if strings.HasPrefix(url, "https:") { // the link of hearth dev needs no token
+		if strings.HasPrefix(url, "https:") && p.SignOn == "" { // the link of hearth dev needs no token
 			url += " (paste the token in " + login.TokenFile + ")"
 		}
 		fmt.Fprintf(&text, "\nWeb UI: %s\n", url)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -30,11 +31,12 @@ type UsersView struct {
 	Users   []UserView `json:"users"`
 }
 
-// UserView is a name that has tokens.
+// UserView is a name that has tokens, or an identity for single sign-on.
 type UserView struct {
-	Name   string          `json:"name"`
-	Groups []string        `json:"groups"`
-	Tokens []api.TokenView `json:"tokens"`
+	Name     string          `json:"name"`
+	Groups   []string        `json:"groups"`
+	Tokens   []api.TokenView `json:"tokens"`
+	Identity *model.Identity `json:"identity,omitempty"`
 }
 
 // NewUser returns the `hearth user` command.
@@ -46,7 +48,7 @@ func NewUser(s cmdutil.Streams) *cobra.Command {
 		Example: "  hearth user add ann\n  hearth user remove ann",
 		Args:    cobra.NoArgs,
 	}
-	cmd.AddCommand(newUserAdd(s), newUserRenew(s), newUserList(s), newUserRemove(s))
+	cmd.AddCommand(newUserAdd(s), newUserRenew(s), newUserLink(s), newUserList(s), newUserRemove(s))
 	return cmd
 }
 
@@ -77,13 +79,16 @@ because its holder can read the earlier logs and files.`,
 		"give the user all that is left under this name, such as logs and files")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		name := args[0]
-		if isSystemAccount(name) {
-			return nil, nil, cmdutil.Usagef("%s is the protected name of a system account, "+
-				"under which workers run no work: choose another name", name)
+		if err := checkNotSystemAccount(name); err != nil {
+			return nil, nil, err
 		}
 		u, err := readUser(ctx, c, name, readTokens, readCluster)
 		if err != nil {
 			return nil, nil, err
+		}
+		if _, signsOn := u.settings.Identity(name); signsOn {
+			return nil, nil, fmt.Errorf("%w: user %s exists, and uses single sign-on: choose another name",
+				model.ErrRejected, name)
 		}
 		if len(u.tokens) > 0 {
 			return nil, nil, fmt.Errorf("%w: user %s exists: for a new login file, run hearth user renew %[2]s",
@@ -117,15 +122,20 @@ stay valid until they expire or you revoke them, so running work is not affected
 			return nil, nil, err
 		}
 		roles := rolesOf(u.tokens)
-		if len(roles) == 0 {
+		_, signsOn := u.settings.Identity(u.name)
+		switch {
+		case len(roles) == 0 && !signsOn:
 			return nil, nil, fmt.Errorf("%w: user %s: see hearth user list, or run hearth user add",
 				model.ErrNotFound, u.name)
-		}
-		if len(roles) > 1 && f.role == "" {
+		case f.role != "":
+		case len(roles) == 0:
+			return nil, nil, cmdutil.Usagef("%s has no token from which to take the role: pass --role", u.name)
+		case len(roles) > 1:
 			return nil, nil, cmdutil.Usagef("%s has the roles %s: choose one with --role",
 				u.name, strings.Join(roles, " and "))
+		default:
+			f.role = roles[0]
 		}
-		f.role = cmp.Or(f.role, roles[0])
 		return f.issue(ctx, s, c, u)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
@@ -141,15 +151,6 @@ func rolesOf(tokens []api.TokenView) (roles []string) {
 	}
 	slices.Sort(roles)
 	return slices.Compact(roles)
-}
-
-func groupsOf(settings model.Settings, user string) (names []string) {
-	for _, g := range settings.Groups {
-		if slices.Contains(g.Members, user) {
-			names = append(names, g.Name)
-		}
-	}
-	return names
 }
 
 // issueFlags are the flags of the commands that write a login file.
@@ -212,7 +213,7 @@ func (f *issueFlags) issue(
 
 func (f *issueFlags) print(w io.Writer, v TokenCreatedView, u *userState) error {
 	facts := []string{string(v.Role)}
-	if groups := slices.Concat(groupsOf(u.settings, u.name), f.groups); len(groups) > 0 {
+	if groups := slices.Concat(u.settings.GroupsOf(u.name), f.groups); len(groups) > 0 {
 		slices.Sort(groups)
 		facts = append(facts, "member of "+strings.Join(slices.Compact(groups), ", "))
 	}
@@ -250,8 +251,8 @@ func (f *issueFlags) describeCluster(
 	if err != nil {
 		return file, err
 	}
-	revoked, err := os.ReadFile(filepath.Join(filepath.Dir(caFile), tlsconf.RevokedFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	ca, revoked, err := source.Trust()
+	if err != nil {
 		return file, err
 	}
 	var own loginfile.Profile
@@ -265,19 +266,22 @@ func (f *issueFlags) describeCluster(
 			masters = append(masters, m.GRPCAddr)
 		}
 	}
-	return loginfile.File{
+	file.Login = api.Login{
 		Masters: masters,
 		Connect: cmp.Or(f.connect, own.Connect),
 		Web:     own.Web,
-		CA:      string(source.Authorities()),
+		CA:      string(ca),
 		Revoked: string(revoked),
-	}, nil
+	}
+	return file, nil
 }
 
-// isSystemAccount reports whether name is that of an account under which workers run no work.
-func isSystemAccount(name string) bool {
-	name = strings.ToLower(name)
-	return name == "root" || name == noUser || name == "hearth" || strings.HasPrefix(name, "hearth-")
+func checkNotSystemAccount(name string) error {
+	if model.IsSystemAccount(name) {
+		return cmdutil.Usagef("%s is the protected name of a system account, "+
+			"under which workers run no work: choose another name", name)
+	}
+	return nil
 }
 
 func newUserList(s cmdutil.Streams) *cobra.Command {
@@ -292,21 +296,47 @@ func newUserList(s cmdutil.Streams) *cobra.Command {
 			return nil, nil, err
 		}
 		settings, err := c.Settings(ctx)
-		v := UsersView{Version: api.ViewVersion}
-		for _, own := range api.TokensByUser(tokens) {
-			v.Users = append(v.Users, UserView{Name: own[0].Name, Groups: groupsOf(settings, own[0].Name), Tokens: own})
-		}
+		v := UsersView{Version: api.ViewVersion, Users: usersOf(tokens, settings)}
 		const hint = "no users; add one with `hearth user add NAME`"
 		return v, orEmpty(s, len(v.Users), hint, func(w io.Writer) error { return usersTable(w, v.Users) }), err
 	}
 	return cmdutil.ListCommand(s, cmd, call)
 }
 
+func usersOf(tokens []api.TokenView, settings model.Settings) (users []UserView) {
+	byName := map[string][]api.TokenView{}
+	for _, identity := range settings.Identities {
+		byName[identity.User] = nil
+	}
+	for _, own := range api.TokensByUser(tokens) {
+		byName[own[0].Name] = own
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		u := UserView{Name: name, Groups: settings.GroupsOf(name), Tokens: byName[name]}
+		if identity, ok := settings.Identity(name); ok {
+			u.Identity = &identity
+		}
+		users = append(users, u)
+	}
+	return users
+}
+
 func usersTable(w io.Writer, users []UserView) error {
-	t := cmdutil.NewTable(w, "USER", "ROLE", "GROUPS", "TOKENS", "EXPIRES").Spare("TOKENS").Shorten("GROUPS")
+	t := cmdutil.NewTable(w, "USER", "ROLE", "GROUPS", "TOKENS", "EXPIRES", "SIGN-ON", "SUBJECT")
+	t.Spare("TOKENS").Shorten("GROUPS").OmitEmpty("SIGN-ON", "SUBJECT").WideOnly("SUBJECT")
 	for _, u := range users {
+		var expires, signOn, subject string
+		if len(u.Tokens) > 0 {
+			expires = expiry(u.Tokens[0])
+		}
+		if u.Identity != nil {
+			signOn, subject = "yes", u.Identity.Subject
+			if u.Identity.Linked {
+				signOn = "linked"
+			}
+		}
 		t.Row(u.Name, strings.Join(rolesOf(u.Tokens), ","), strings.Join(u.Groups, ","),
-			len(u.Tokens), expiry(u.Tokens[0]))
+			len(u.Tokens), expires, signOn, subject)
 	}
 	return t.Flush()
 }

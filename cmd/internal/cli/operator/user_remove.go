@@ -304,6 +304,9 @@ func (u *userState) removalSteps(hasRun bool) (steps []string) {
 	for _, t := range u.tokens {
 		steps = append(steps, fmt.Sprintf("revoke %s (%s) and end its sessions", t.ID, t.Role))
 	}
+	if _, signsOn := u.settings.Identity(u.name); signsOn {
+		steps = append(steps, "end their single sign-on under this name")
+	}
 	for _, w := range u.work {
 		steps = append(steps, fmt.Sprintf("kill %s (%s)", w.ID, w.Name))
 	}

@@ -1,0 +1,76 @@
+package masterd
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"net/http"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/masterd/recurring"
+	"github.com/hearthd/hearth/masterd/signon"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/web"
+	"github.com/hearthd/hearth/wire"
+)
+
+// SignOnConfig configures single sign-on, which needs TLS and required tokens. The zero value turns it off.
+type SignOnConfig struct {
+	signon.Config
+
+	// ProviderCAs verifies the provider. Nil means the system's authorities.
+	ProviderCAs *x509.CertPool
+}
+
+// outboundTransport reaches the servers of other organizations, such as webhook receivers.
+func (m *Master) outboundTransport() *http.Transport {
+	proxy := http.ProxyFromEnvironment
+	if m.deps.Network != nil {
+		proxy = nil // a simulated network cannot reach it
+	}
+	return recurring.NewTransport(m.deps.dial, proxy)
+}
+
+// newSignOn returns nil if single sign-on is off.
+func (m *Master) newSignOn() web.SignOn {
+	if m.cfg.SignOn.Issuer == "" {
+		return nil
+	}
+	transport := m.outboundTransport()
+	transport.TLSClientConfig = &tls.Config{RootCAs: m.cfg.SignOn.ProviderCAs, MinVersion: tls.VersionTLS12}
+	return signon.New(m.cfg.SignOn.Config, signon.Deps{
+		View: m.fsm.View, Tick: m.node.ClusterTick, Commit: m.commitSignIn, Describe: m.describeLogin,
+		Transport: transport, Log: m.log.Named("signon"),
+	})
+}
+
+// commitSignIn calls this master's own server, which forwards the request to the leader and holds it during elections.
+func (m *Master) commitSignIn(ctx context.Context, req wire.SignInRequest) error {
+	conn, err := m.conns.Get(m.GRPCAddr())
+	if err != nil {
+		return err
+	}
+	call := rpc.CallInfo{RequestID: "sign-in-" + rand.Text(), Base: m.fsm.View().Index()}
+	if err := rpc.AccessClient(conn).SignIn(ctx, call, req); err != nil {
+		return err
+	}
+	return m.access.CatchUp(ctx)
+}
+
+// describeLogin lists the cluster's public name first, if the masters' certificates have it.
+func (m *Master) describeLogin() (api.Login, error) {
+	ca, revoked, err := m.deps.Trust()
+	login := api.Login{
+		Masters: []string{publicAddr(m.GRPCAddr(), m.cfg.PublicURL, m.deps.ServerTLS)},
+		Connect: publicAddr(m.SparkConnectAddr(), m.cfg.PublicURL, m.deps.ServerTLS),
+		Web:     m.webURL(), CA: string(ca), Revoked: string(revoked),
+	}
+	for master := range m.fsm.View().Masters {
+		if !master.Removed && !slices.Contains(login.Masters, master.GRPCAddr) {
+			login.Masters = append(login.Masters, master.GRPCAddr)
+		}
+	}
+	return login, err
+}

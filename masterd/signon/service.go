@@ -1,0 +1,235 @@
+package signon
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/oidc"
+	"github.com/hearthd/hearth/wire"
+)
+
+// Config is the section oidc of a master's configuration, with the content of its client_secret_file.
+type Config struct {
+	config.OIDC
+
+	ClientSecret model.Secret
+}
+
+// Deps holds what a Service needs from its master.
+type Deps struct {
+	View func() *fsm.View
+	Tick func() int64 // the cluster clock in ms
+	// Commit sends a request to the leader, and waits until this master has applied it.
+	Commit func(context.Context, wire.SignInRequest) error
+	// Describe returns the cluster's addresses and certificates, without a user.
+	Describe  func() (api.Login, error)
+	Transport http.RoundTripper // reaches the provider
+	Log       hclog.Logger
+}
+
+// Service implements web.SignOn. It is safe for concurrent use. Its errors are written for whoever signs in.
+type Service struct {
+	cfg      Config
+	deps     Deps
+	provider *oidc.Client
+	failures failures
+}
+
+// New returns a Service, without contacting the provider.
+func New(cfg Config, deps Deps) *Service {
+	return &Service{cfg: cfg, deps: deps, provider: oidc.New(oidc.Config{
+		Issuer: cfg.Issuer, ClientID: cfg.ClientID, ClientSecret: cfg.ClientSecret, Scopes: cfg.Scopes,
+		NameClaim: cfg.NameClaim, GroupsClaim: cfg.GroupsClaim, Transport: deps.Transport,
+	})}
+}
+
+// visit is sealed in a cookie while the browser is at the provider.
+type visit struct {
+	Attempt  oidc.Attempt
+	Terminal *terminal // nil if the sign-in is for the browser itself
+	Next     string
+}
+
+// approval is sealed in the page that asks the person to confirm. It names one token, so a repeated confirmation
+// yields no second one.
+type approval struct {
+	Request  wire.SignInRequest
+	Terminal *terminal
+	// BrowserToken is the token's secret, unless a terminal has it.
+	BrowserToken string
+	Next         string
+}
+
+// Begin implements web.SignOn.
+func (s *Service) Begin(ctx context.Context, callbackURL, link, next string) (providerURL, cookie string, err error) {
+	v := visit{Next: next}
+	if link != "" {
+		if err := s.open(kindLink, link, &v.Terminal); err != nil {
+			return "", "", err
+		}
+		if err := s.failures.of(model.TokenHash(v.Terminal.Hash)); err != nil { // the terminal has stopped waiting
+			return "", "", err
+		}
+	}
+	providerURL, v.Attempt, err = s.provider.Begin(ctx, callbackURL)
+	if err != nil {
+		return "", "", err
+	}
+	cookie, err = s.seal(kindVisit, v)
+	return providerURL, cookie, err
+}
+
+// Verify implements web.SignOn.
+func (s *Service) Verify(ctx context.Context, cookie string, response url.Values) (api.SignInPrompt, error) {
+	if cookie == "" {
+		return api.SignInPrompt{}, fmt.Errorf("%w: this browser has no state cookie for the sign-in: it has expired, "+
+			"or the sign-in began in another browser", model.ErrInvalid)
+	}
+	var v visit
+	if err := s.open(kindVisit, cookie, &v); err != nil {
+		return api.SignInPrompt{}, err
+	}
+	if !model.Secret(v.Attempt.State).Is(model.Secret(response.Get("state"))) {
+		return api.SignInPrompt{}, fmt.Errorf("%w: the provider has returned the state of another sign-in than this "+
+			"browser's latest", model.ErrInvalid)
+	}
+	if response.Has("error") { // the terminal does not get this text, which anybody with its link can choose
+		return api.SignInPrompt{}, fmt.Errorf("%w: the provider responded with %.64q %.200q",
+			model.ErrRejected, response.Get("error"), response.Get("error_description"))
+	}
+	a, err := s.approve(ctx, v, response.Get("code"))
+	if errors.Is(err, model.ErrRejected) {
+		s.tellTerminal(v.Terminal, err)
+	}
+	if err != nil {
+		return api.SignInPrompt{}, err
+	}
+	sealed, err := s.seal(kindApproval, a)
+	return a.prompt(sealed), err
+}
+
+func (a approval) prompt(sealed string) api.SignInPrompt {
+	return api.SignInPrompt{Approval: sealed, User: a.Request.Name, Role: a.Request.Role, NeedsCode: a.Terminal != nil}
+}
+
+func (s *Service) approve(ctx context.Context, v visit, code string) (approval, error) {
+	person, err := s.provider.Finish(ctx, v.Attempt, code)
+	if err != nil {
+		return approval{}, err
+	}
+	a := approval{Terminal: v.Terminal, Next: v.Next}
+	a.Request, err = s.requestFor(person)
+	if err != nil {
+		s.deps.Log.Info("refused a sign-in", "subject", person.Subject, "name", person.Name, "err", err)
+		return a, err
+	}
+	if v.Terminal != nil {
+		a.Request.Hash, a.Request.LifetimeMs = v.Terminal.Hash, s.cfg.TokenLifetime.Milliseconds()
+		return a, nil
+	}
+	token, err := model.NewBearer(rand.Reader)
+	hash := model.HashBearer(token)
+	a.BrowserToken, a.Request.Hash = token.Reveal(), hash[:]
+	a.Request.LifetimeMs = min(s.cfg.TokenLifetime, api.SessionLifetime).Milliseconds() // only the session has it
+	return a, err
+}
+
+// requestFor applies the operator's mapping to a person. The result has no token yet.
+func (s *Service) requestFor(person oidc.Person) (wire.SignInRequest, error) {
+	req := wire.SignInRequest{Issuer: s.cfg.Issuer, Subject: person.Subject, Name: strings.ToLower(person.Name)}
+	for _, provided := range person.Groups {
+		if role := s.cfg.Roles[provided]; role.Includes(req.Role) {
+			req.Role = role
+		}
+		if group, ok := s.cfg.Groups[provided]; ok {
+			req.MemberOf = append(req.MemberOf, group)
+		}
+	}
+	for _, group := range s.cfg.Groups {
+		if !slices.Contains(req.MemberOf, group) {
+			req.NotMemberOf = append(req.NotMemberOf, group)
+		}
+	}
+	req.MemberOf, req.NotMemberOf = sortedSet(req.MemberOf), sortedSet(req.NotMemberOf)
+	identity, known := s.deps.View().Settings().IdentityOf(req.Issuer, req.Subject)
+	switch {
+	case len(person.Groups) == 0:
+		return req, fmt.Errorf("%w: the provider lists no groups for you in its claim %q, and you need one to enter; "+
+			"if you have some, an operator should check oidc.groups_claim and oidc.scopes",
+			model.ErrRejected, s.cfg.GroupsClaim)
+	case req.Role == model.RoleNone:
+		return req, fmt.Errorf("%w: none of your groups at the provider (%.300s) may enter this cluster; "+
+			"an operator can add one to oidc.roles", model.ErrRejected, strings.Join(person.Groups, ", "))
+	case known:
+		req.Name = identity.User
+	case person.NameErr != nil:
+		return req, needsLink(person.NameErr.Error(), req.Subject)
+	}
+	return req, nil
+}
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+
+// needsLink is the error for a person who may enter, but cannot have the provider's name without an operator.
+func needsLink(reason, subject string) error {
+	return fmt.Errorf("%w: %s. Ask an operator to give you your existing name, or a new one, with "+
+		"`hearth user link NAME --subject %s`", model.ErrRejected, reason, shellWord(subject))
+}
+
+// shellWord quotes a subject, which may contain a "|", or text that its owner has chosen.
+func shellWord(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// commitTimeout leaves time for an election, and ends before the response's write deadline.
+const commitTimeout = 15 * time.Second
+
+// Confirm implements web.SignOn.
+func (s *Service) Confirm(ctx context.Context, sealed, code, from string) (api.SignInResult, error) {
+	var a approval
+	if err := s.open(kindApproval, sealed, &a); err != nil {
+		return api.SignInResult{}, err
+	}
+	again := api.SignInResult{Retry: new(a.prompt(sealed))}
+	if a.Terminal != nil && !a.Terminal.hasCode(code) {
+		return again, fmt.Errorf("%w: that is not the code of the terminal that printed this link", model.ErrInvalid)
+	}
+	a.Request.From = from
+	err := s.commit(ctx, a.Request)
+	refusal, isRefusal := errors.AsType[*model.RejectedError](err)
+	switch {
+	case err == nil:
+		return api.SignInResult{BrowserToken: model.Secret(a.BrowserToken), Next: a.Next}, nil
+	case isRefusal && refusal.Reason == model.RejectNameTaken:
+		err = needsLink(refusal.Text, a.Request.Subject)
+	case isRefusal, errors.Is(err, model.ErrRejected):
+	default: // such as a failover
+		return again, fmt.Errorf("%w; try again", err)
+	}
+	s.tellTerminal(a.Terminal, err)
+	return api.SignInResult{}, err
+}
+
+// commit keeps a repeated confirmation out of the Raft log.
+func (s *Service) commit(ctx context.Context, req wire.SignInRequest) error {
+	v := s.deps.View()
+	tok, exists := v.Token(model.TokenHash(req.Hash))
+	identity, _ := v.Settings().IdentityOf(req.Issuer, req.Subject)
+	if exists && tok.Name == identity.User {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	return s.deps.Commit(ctx, req)
+}
