@@ -92,6 +92,7 @@ nav:
           - Install: operators/install.md
           - Sizing: operators/sizing.md
           - Users and roles: operators/users.md
+          - Single sign-on: operators/single-sign-on.md
           - Queues and limits: operators/sharing.md
           - Spark: operators/spark.md
           - Python: operators/python.md
