@@ -11,12 +11,18 @@ import (
 // SetSecret creates or replaces one of the caller's secrets, for use in model.ProcessSpec.Secrets. Running
 // processes keep the old value.
 func (c *Client) SetSecret(ctx context.Context, name string, value model.Secret) error {
+	return c.SetGroupSecret(ctx, "", name, value)
+}
+
+// SetGroupSecret is like SetSecret for a secret that all members of a group may use. It requires the operator role,
+// unless group is empty, which means the caller.
+func (c *Client) SetGroupSecret(ctx context.Context, group, name string, value model.Secret) error {
 	if err := model.ValidSecretName(name); err != nil {
 		return err
 	}
 	return c.mutate(ctx, "set secret "+name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
-			return m.SetSecret(ctx, info, name, value)
+			return m.SetSecret(ctx, info, group, name, value)
 		})
 }
 
@@ -28,7 +34,7 @@ func (c *Client) DeleteSecrets(ctx context.Context, req api.DeleteSecretsRequest
 		})
 }
 
-// Secrets lists the caller's secrets, or for an operator those of all users. No call returns their values.
+// Secrets lists the secrets of the caller and the caller's groups, or all for an operator. No call returns their values.
 func (c *Client) Secrets(ctx context.Context) ([]api.SecretView, error) {
 	var page api.Page
 	fn := func(ctx context.Context, m rpc.MasterClient) (api.SecretsResponse, error) {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,6 +32,9 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 	if err := validSecret(s); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
+	if s.Group() != "" && c.GetOwnOnly() {
+		return onlyOperatorsChange(s.Group())
+	}
 	old, exists := t.secrets.get(secretKey(s.Owner, s.Name))
 	if len(p.GetReencrypts()) > 0 {
 		if !exists || !bytes.Equal(old.Ciphertext, p.GetReencrypts()) {
@@ -47,11 +51,15 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 		}
 	}
 	switch {
+	case s.Group() != "" && !t.meta.settings.HasGroup(s.Group()):
+		return reject(model.RejectInvalid,
+			"there is no group %s: see `hearth group list`, or create it with `hearth group add`", s.Group())
 	case s.IsWebhook() && count > model.MaxWebhooks:
 		return reject(model.RejectTooMany,
 			"the cluster has %d webhooks, which is the limit; delete unused ones", model.MaxWebhooks)
 	case count > model.MaxUserSecrets || size > model.MaxUserSecretBytes:
-		return reject(model.RejectTooMany, "a user may have %d secrets with %d bytes in total; delete unused ones",
+		return reject(model.RejectTooMany,
+			"a user or a group may have %d secrets with %d bytes in total; delete unused ones",
 			model.MaxUserSecrets, model.MaxUserSecretBytes)
 	case !exists && t.secrets.n >= model.MaxSecrets:
 		return reject(model.RejectTooMany,
@@ -70,6 +78,26 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 	return Result{}
 }
 
+// onlyOperatorsChange refuses even a member, who could otherwise choose a value that the jobs of all others get.
+func onlyOperatorsChange(group string) Result {
+	return reject(model.RejectNotOwner, "only an operator may change the secrets of group %s: ask one, "+
+		"or store your own secret of that name, which takes precedence", group)
+}
+
+// checkSecretGroupsKept refuses settings without a group that has secrets, which the next group of that name would get.
+func (t *tx) checkSecretGroupsKept(next *model.Settings) (Result, bool) {
+	for _, g := range t.meta.settings.Groups {
+		if next.HasGroup(g.Name) {
+			continue
+		}
+		if left := t.secrets.collect(secretKey(model.GroupOwner(g.Name), "")); len(left) > 0 {
+			return reject(model.RejectInvalid, "group %s still has secrets, such as %s: "+
+				"first delete them with `hearth secret delete --group %[1]s`", g.Name, left[0].Name), false
+		}
+	}
+	return Result{}, true
+}
+
 func (t *tx) putSecret(s *model.StoredSecret) {
 	t.secrets.remove(secretKey(s.Owner, s.Name))
 	t.secrets.insert(secretKey(s.Owner, s.Name), s)
@@ -77,6 +105,9 @@ func (t *tx) putSecret(s *model.StoredSecret) {
 
 func (t *tx) deleteSecrets(c *replogv1.Command, p *replogv1.DeleteSecrets) Result {
 	if c.GetOwnOnly() && p.GetOwner() != t.callerName(c) {
+		if group := (&model.StoredSecret{Owner: p.GetOwner()}).Group(); group != "" {
+			return onlyOperatorsChange(group)
+		}
 		return reject(model.RejectNotOwner, "%s may delete only their own secrets: ask an operator", t.callerName(c))
 	}
 	if p.GetOwner() == model.WebhookOwner {
@@ -95,6 +126,57 @@ func (t *tx) deleteSecrets(c *replogv1.Command, p *replogv1.DeleteSecrets) Resul
 	return Result{}
 }
 
+var errNoSecret = errors.New("no such secret")
+
+// findSecret returns the secret that a name means for a user: their own, or else that of one of their groups. An
+// unverified name belongs to no group. The error is errNoSecret, unless several of the groups have the name. Choosing
+// one of those would let a new membership silently change the credentials of a job.
+func findSecret(
+	get func([]byte) (*model.StoredSecret, bool), settings *model.Settings, user string, verified bool, name string,
+) (*model.StoredSecret, error) {
+	if own, ok := get(secretKey(model.QualifiedName(user, verified), name)); ok {
+		return own, nil
+	}
+	var found *model.StoredSecret
+	for _, g := range settings.Groups {
+		if !verified || !settings.InGroup(user, g.Name) {
+			continue
+		}
+		s, ok := get(secretKey(model.GroupOwner(g.Name), name))
+		if ok && found != nil {
+			return nil, fmt.Errorf("%s is in the groups %s and %s, which both have a secret %s; an operator must "+
+				"delete one of the two secrets or memberships, or %[1]s can store their own with `hearth secret set`",
+				user, found.Group(), g.Name, name)
+		}
+		if ok {
+			found = s
+		}
+	}
+	if found == nil {
+		return nil, errNoSecret
+	}
+	return found, nil
+}
+
+func (t *tx) callersSecret(c *replogv1.Command, name string) (*model.StoredSecret, error) {
+	return findSecret(t.secrets.get, t.meta.settings, c.GetPrincipal(), t.verified(c), name)
+}
+
+// SecretFor returns the secret that a name means for the owner of a job: their own, or else that of their only group
+// that has one. The error says why there is none, and how to get one. It contains the name.
+func (v *View) SecretFor(key model.JobKey, name string) (*model.StoredSecret, error) {
+	s, err := findSecret(v.s.secrets.get, v.s.meta.settings, key.Owner, key.Verified, name)
+	return s, explainNoSecret(err, key.Owner, name)
+}
+
+func explainNoSecret(err error, user, name string) error {
+	if errors.Is(err, errNoSecret) {
+		return fmt.Errorf("neither %s nor a group of theirs has the secret %s; "+
+			"%[1]s must create it with `hearth secret set %[2]s`, or join a group that has it", user, name)
+	}
+	return err
+}
+
 // admitSecrets checks that the caller has the secrets of a spec. A rejection is audited, so it omits the
 // name, which may be a misplaced value.
 func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Result, bool) {
@@ -102,8 +184,12 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 		return Result{}, true
 	}
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
-		if _, ok := t.secrets.get(secretKey(t.callerName(c), secrets[target])); ok {
+		_, err := t.callersSecret(c, secrets[target])
+		if err == nil {
 			continue
+		}
+		if !errors.Is(err, errNoSecret) {
+			return reject(model.RejectInvalid, "secret for %s: %v", target, err), false
 		}
 		defaults, _ := model.ParseSecrets(t.meta.settings.SparkDefaults[model.SparkSecretsProperty])
 		if name := defaults[target]; name == secrets[target] {
@@ -123,9 +209,9 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) (Result, bool) {
 	secrets := s.Secrets
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
-		if _, ok := t.secrets.get(secretKey(key.QualifiedOwner(), secrets[target])); !ok {
-			return reject(model.RejectInvalid, "the secret %q for %s does not exist; "+
-				"%s must create it with `hearth secret set %[1]s`", secrets[target], target, key.Owner), false
+		name := secrets[target]
+		if _, err := findSecret(t.secrets.get, t.meta.settings, key.Owner, key.Verified, name); err != nil {
+			return reject(model.RejectInvalid, "secret for %s: %v", target, explainNoSecret(err, key.Owner, name)), false
 		}
 	}
 	return Result{}, true
@@ -174,7 +260,13 @@ func (t *tx) auditSecrets(c *replogv1.Command, secrets map[string]string, job st
 		return
 	}
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(secrets))) {
-		t.auditLine(c, "use secret "+name, job)
+		switch s, err := t.callersSecret(c, name); {
+		case err != nil:
+		case s.Group() != "":
+			t.auditLine(c, "use secret "+name+" of "+s.Owner, job)
+		default:
+			t.auditLine(c, "use secret "+name, job)
+		}
 	}
 }
 

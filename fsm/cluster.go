@@ -145,6 +145,9 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 	if res, ok := t.checkQueuesKept(&next); !ok {
 		return res
 	}
+	if res, ok := t.checkSecretGroupsKept(&next); !ok {
+		return res
+	}
 	if next.Equal(*t.meta.settings) {
 		return Result{}
 	}

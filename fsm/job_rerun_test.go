@@ -179,7 +179,7 @@ func TestRerun_NeedsItsSecretsAndAnIdleSchedule(t *testing.T) {
 		t.Errorf("while a run is active: got %+v, want %s", got, model.RejectJobActive)
 	}
 	w.must(deleteSecrets("ann", "db", false))
-	w.rejectedWithText(w.rerunBy("ann", id), `the secret "db"`)
+	w.rejectedWithText(w.rerunBy("ann", id), "has the secret db")
 }
 
 func TestRerun_ReplacesButNeverDoubles(t *testing.T) {

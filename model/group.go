@@ -97,11 +97,22 @@ func (s Settings) Granted(user string, access Access, work Tenant) bool {
 	})
 }
 
+// HasGroup reports whether a group exists.
+func (s Settings) HasGroup(name string) bool {
+	_, ok := s.findGroup(name)
+	return ok
+}
+
+// InGroup reports whether user is a member of a group. The caller must have authenticated user.
+func (s Settings) InGroup(user, group string) bool {
+	i, ok := s.findGroup(group)
+	return ok && s.Groups[i].has(user)
+}
+
 // Lists reports whether q names the user, or one of the user's groups.
 func (s Settings) Lists(q Queue, user string) bool {
 	return slices.Contains(q.Users, user) || slices.ContainsFunc(q.Groups, func(name string) bool {
-		i, ok := s.findGroup(name)
-		return ok && s.Groups[i].has(user)
+		return s.InGroup(user, name)
 	})
 }
 

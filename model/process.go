@@ -20,8 +20,8 @@ type ProcessSpec struct {
 	SparkProperties map[string]string
 	// Python, if set, is the virtual environment of each process. It requires CapabilityPython.
 	Python *Python
-	// Secrets maps targets to names of the owner's stored secrets, and requires CapabilitySecrets. A target
-	// is VARIABLE, file:VARIABLE or a Spark property.
+	// Secrets maps targets to names of stored secrets of the owner or the owner's groups, and requires
+	// CapabilitySecrets. A target is VARIABLE, file:VARIABLE or a Spark property.
 	Secrets map[string]string
 	// Require lists the labels that a worker must have, including capabilities.
 	Require map[string]string

@@ -12,7 +12,7 @@ import (
 // Limits on stored secrets.
 const (
 	MaxSecretBytes     = 64 << 10  // one value
-	MaxUserSecretBytes = 512 << 10 // one user's encrypted values
+	MaxUserSecretBytes = 512 << 10 // the encrypted values of one user or group
 	MaxUserSecrets     = 128
 	MaxSecrets         = 16384
 	MaxSecretTargets   = 32 // in one spec
@@ -32,9 +32,9 @@ const (
 	EnvSecretProperties = "HEARTH_SECRET_PROPERTIES"
 )
 
-// StoredSecret is the replicated record of a user's secret, or of a webhook. It is immutable.
+// StoredSecret is the replicated record of a secret of a user or a group, or of a webhook. It is immutable.
 type StoredSecret struct {
-	Owner       string // a QualifiedName, or WebhookOwner
+	Owner       string // a QualifiedName, a GroupOwner or WebhookOwner
 	Name        string
 	KeyID       string // of the key that encrypted the value
 	Ciphertext  []byte
@@ -42,6 +42,21 @@ type StoredSecret struct {
 	CreateIndex uint64
 	// Inherited is set if the value comes from a backup of the cluster's predecessor.
 	Inherited bool
+}
+
+const groupOwnerPrefix = "group "
+
+// GroupOwner returns the owner of a group's secrets. It equals no QualifiedName: an authenticated name has no space,
+// and any other ends in a parenthesis, which no valid group has.
+func GroupOwner(group string) string { return groupOwnerPrefix + group }
+
+// Group returns the group that owns the secret, or "".
+func (s *StoredSecret) Group() string {
+	group, ok := strings.CutPrefix(s.Owner, groupOwnerPrefix)
+	if !ok || !groupName.MatchString(group) {
+		return ""
+	}
+	return group
 }
 
 var (

@@ -242,7 +242,9 @@ func (f *fakeServices) UnpurgedWorkers(context.Context, string) ([]model.WorkerI
 	return nil, nil
 }
 
-func (f *fakeServices) SetSecret(context.Context, CallInfo, string, model.Secret) error { return nil }
+func (f *fakeServices) SetSecret(context.Context, CallInfo, string, string, model.Secret) error {
+	return nil
+}
 
 func (f *fakeServices) DeleteSecrets(context.Context, CallInfo, api.DeleteSecretsRequest) error {
 	return nil

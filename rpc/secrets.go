@@ -12,11 +12,11 @@ import (
 
 // SecretService is the part of AccessService that manages users' secrets.
 type SecretService interface {
-	// SetSecret creates or replaces a secret of the caller. Leader only.
-	SetSecret(ctx context.Context, call CallInfo, name string, value model.Secret) error
+	// SetSecret creates or replaces a secret of a group, or of the caller if group is empty. Leader only.
+	SetSecret(ctx context.Context, call CallInfo, group, name string, value model.Secret) error
 	// DeleteSecrets deletes the secret that req names. Leader only.
 	DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error
-	// Secrets lists the caller's secrets, or for an operator those of all users. Leader only.
+	// Secrets lists the secrets of the caller and the caller's groups, or all for an operator. Leader only.
 	Secrets(ctx context.Context, page api.Page) (api.SecretsResponse, error)
 	// RekeySecrets encrypts all secrets under the primary key, and returns its ID. Leader only.
 	RekeySecrets(ctx context.Context) (string, error)
@@ -29,14 +29,14 @@ func (s *accessServer) SetSecret(ctx context.Context, in *pb.SetSecretRequest) (
 	if len(in.GetValue()) > model.MaxSecretBytes {
 		return nil, fmt.Errorf("%w: a secret may have at most %d bytes", model.ErrInvalid, model.MaxSecretBytes)
 	}
-	return &pb.Empty{}, s.svc.SetSecret(ctx, callInfo(ctx), in.GetName(), model.Secret(in.GetValue()))
+	return &pb.Empty{}, s.svc.SetSecret(ctx, callInfo(ctx), in.GetGroup(), in.GetName(), model.Secret(in.GetValue()))
 }
 
 func (s *accessServer) DeleteSecrets(ctx context.Context, in *pb.DeleteSecretsRequest) (*pb.Empty, error) {
 	if len(in.GetName())+len(in.GetUser()) > model.MaxReasonBytes {
 		return nil, fmt.Errorf("%w: the name of the secret or its user is too long", model.ErrInvalid)
 	}
-	req := api.DeleteSecretsRequest{User: in.GetUser(), Name: in.GetName()}
+	req := api.DeleteSecretsRequest{User: in.GetUser(), Group: in.GetGroup(), Name: in.GetName()}
 	return &pb.Empty{}, s.svc.DeleteSecrets(ctx, callInfo(ctx), req)
 }
 
@@ -62,14 +62,14 @@ func (s *accessServer) ProcessSecrets(
 	return out, err
 }
 
-func (c *accessClient) SetSecret(ctx context.Context, call CallInfo, name string, value model.Secret) error {
-	in := &pb.SetSecretRequest{Name: name, Value: []byte(value)}
+func (c *accessClient) SetSecret(ctx context.Context, call CallInfo, group, name string, value model.Secret) error {
+	in := &pb.SetSecretRequest{Group: group, Name: name, Value: []byte(value)}
 	_, err := callWrite(withCall(ctx, call), c.pb.SetSecret, in)
 	return err
 }
 
 func (c *accessClient) DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error {
-	in := &pb.DeleteSecretsRequest{User: req.User, Name: req.Name}
+	in := &pb.DeleteSecretsRequest{User: req.User, Group: req.Group, Name: req.Name}
 	_, err := callWrite(withCall(ctx, call), c.pb.DeleteSecrets, in)
 	return err
 }

@@ -95,13 +95,34 @@ func setSecretCommand(secret *model.StoredSecret, reencrypts []byte) *replogv1.C
 	}}}
 }
 
+// secretOwner returns the owner that a request names, which is the caller by default. The FSM authorizes it.
+func secretOwner(ctx context.Context, user, group string) (string, error) {
+	switch {
+	case user == model.WebhookOwner:
+		return "", fmt.Errorf("%w: %q is not a user; see `hearth webhook delete`", model.ErrInvalid, user)
+	case group == "":
+		return cmp.Or(user, auth.CallerOf(ctx).QualifiedName()), nil
+	case user != "":
+		return "", fmt.Errorf("%w: a secret belongs to a user or to a group; name only one", model.ErrInvalid)
+	}
+	return model.GroupOwner(group), model.ValidGroupName(group)
+}
+
 // SetSecret encrypts a value and commits it.
-func (s *SecretService) SetSecret(ctx context.Context, call rpc.CallInfo, name string, value model.Secret) error {
-	if err := model.ValidSecretName(name); err != nil {
+func (s *SecretService) SetSecret(
+	ctx context.Context, call rpc.CallInfo, group, name string, value model.Secret,
+) error {
+	owner, err := secretOwner(ctx, "", group)
+	if err := cmp.Or(err, model.ValidSecretName(name)); err != nil {
 		return err
 	}
-	if s.Secured && readerOf(ctx).Unverified {
+	unverified := readerOf(ctx).Unverified
+	if s.Secured && unverified {
 		return errUnverifiedOwner
+	}
+	if group != "" && unverified {
+		return fmt.Errorf("%w: only authenticated users are members of a group, and you have no access token; "+
+			"on a cluster without tokens, store the secret without --group", model.ErrRejected)
 	}
 	if !s.Committer.Leader.Leading() {
 		return s.Committer.Leader.NotLeader()
@@ -110,36 +131,43 @@ func (s *SecretService) SetSecret(ctx context.Context, call rpc.CallInfo, name s
 	if err != nil {
 		return fmt.Errorf("%w: on the leader, %w", model.ErrRejected, err)
 	}
-	encrypted := keys.Encrypt(auth.CallerOf(ctx).QualifiedName(), name, value)
+	encrypted := keys.Encrypt(owner, name, value)
 	_, err = s.Committer.commit(ctx, call, setSecretCommand(encrypted, nil))
 	return err
 }
 
 // DeleteSecrets deletes the secret that req names. It needs no key.
 func (s *SecretService) DeleteSecrets(ctx context.Context, call rpc.CallInfo, req api.DeleteSecretsRequest) error {
-	if req.User == model.WebhookOwner {
-		return fmt.Errorf("%w: %q is not a user; see `hearth webhook delete`", model.ErrInvalid, req.User)
+	owner, err := secretOwner(ctx, req.User, req.Group)
+	if err != nil {
+		return err
 	}
-	deletion := &replogv1.Command_DeleteSecrets{DeleteSecrets: &replogv1.DeleteSecrets{
-		Owner: cmp.Or(req.User, auth.CallerOf(ctx).QualifiedName()), Name: req.Name,
-	}}
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: deletion})
+	deletion := &replogv1.Command_DeleteSecrets{DeleteSecrets: &replogv1.DeleteSecrets{Owner: owner, Name: req.Name}}
+	_, err = s.Committer.commit(ctx, call, &replogv1.Command{Kind: deletion})
 	return err
 }
 
-// Secrets lists one page of the caller's secrets, or of all for an operator.
+// Secrets lists one page of the secrets of the caller and the caller's groups, or of all for an operator.
 func (s *SecretService) Secrets(ctx context.Context, page api.Page) (out api.SecretsResponse, err error) {
-	caller := auth.CallerOf(ctx)
+	v, caller := s.View(), auth.CallerOf(ctx)
+	who, settings := caller.Reader(), v.Settings()
 	out.Secrets, out.NextPageToken, err = list[*model.StoredSecret, api.SecretView]{
-		name: "secrets", from: s.View().SecretsFrom,
+		name: "secrets", from: v.SecretsFrom,
 		matches: func(secret *model.StoredSecret) bool {
-			return caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName()
+			if caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName() {
+				return true
+			}
+			return !who.Unverified && settings.InGroup(who.Principal, secret.Group())
 		},
 		row: func(secret *model.StoredSecret) api.SecretView {
-			return api.SecretView{
-				User: secret.Owner, Name: secret.Name, KeyID: secret.KeyID,
+			view := api.SecretView{
+				Group: secret.Group(), Name: secret.Name, KeyID: secret.KeyID,
 				UpdatedAt: model.RFC3339(secret.UpdatedWall),
 			}
+			if view.Group == "" {
+				view.User = secret.Owner
+			}
+			return view
 		},
 	}.page(page)
 	return out, err
@@ -171,7 +199,7 @@ func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 }
 
 // ProcessSecrets decrypts the secrets of a process for its worker. Any master may serve it: one that has
-// applied the placement has applied every earlier change of a secret.
+// applied the placement has applied every earlier change of a secret or of a group's members.
 func (s *SecretService) ProcessSecrets(
 	ctx context.Context, ref model.ExecutorRef, credential model.Secret,
 ) (map[string]model.Secret, error) {
@@ -197,10 +225,9 @@ func (s *SecretService) ProcessSecrets(
 	owner, targets := model.QualifiedName(j.Principal, j.Verified), j.Spec.Secrets
 	values := map[string]model.Secret{}
 	for _, name := range targets {
-		secret, ok := v.Secret(owner, name)
-		if !ok {
-			return nil, fmt.Errorf("%w: secret %s was deleted; create it with `hearth secret set`",
-				model.ErrNotFound, name)
+		secret, err := v.SecretFor(j.JobKey(), name)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", model.ErrNotFound, err)
 		}
 		values[name], err = keys.Decrypt(secret)
 		if err != nil {

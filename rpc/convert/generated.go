@@ -2968,6 +2968,7 @@ func apiSecretViewToPClusterv1SecretView(source api.SecretView) *v1.SecretView {
 	clusterv1SecretView.Name = source.Name
 	clusterv1SecretView.KeyId = source.KeyID
 	clusterv1SecretView.UpdatedAt = source.UpdatedAt
+	clusterv1SecretView.Group = source.Group
 	return &clusterv1SecretView
 }
 
@@ -3861,6 +3862,7 @@ func pClusterv1SecretViewToApiSecretView(source *v1.SecretView) api.SecretView {
 	var apiSecretView api.SecretView
 	if source != nil {
 		apiSecretView.User = (*source).User
+		apiSecretView.Group = (*source).Group
 		apiSecretView.Name = (*source).Name
 		apiSecretView.KeyID = (*source).KeyId
 		apiSecretView.UpdatedAt = (*source).UpdatedAt

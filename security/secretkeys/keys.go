@@ -120,7 +120,7 @@ func (set *Set) Decrypt(s *model.StoredSecret) (model.Secret, error) {
 	return model.Secret(value), nil
 }
 
-// associatedData keeps an edited backup from giving one user's ciphertext to another.
+// associatedData keeps an edited backup from giving the ciphertext of one user or group to another.
 func associatedData(s *model.StoredSecret) []byte {
 	return []byte("hearth secret\x00" + s.Owner + "\x00" + s.Name)
 }

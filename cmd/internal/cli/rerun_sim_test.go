@@ -16,9 +16,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/testcluster"
-	"github.com/hearthd/hearth/workerd"
 )
 
 // printedID runs a command that prints only an ID.
@@ -78,12 +76,7 @@ func TestSimRerun_PrintsTheSizeOfExecutors(t *testing.T) {
 
 func TestSimRerun_OnSecuredCluster(t *testing.T) {
 	runTeam(t, 1, func(t *testing.T, x team) {
-		x.c.TuneWorker = func(host string, deps *workerd.Deps) {
-			src := x.ca.Source(t, tlsconf.RoleWorker, host, x.c.Addr(host))
-			deps.ServerTLS, deps.ClientTLS, deps.CABundle = src.Server(), src.Client(), src.Authorities
-		}
-		x.c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192, SharedSecrets: true})
-		x.c.AwaitWorkers(1, 10*time.Second)
+		x.startSecretsWorker()
 		ann, bob, olga := x.invite("add ann"), x.invite("add bob"), x.invite("add olga --role operator")
 		gus := x.invite("add gus --group oncall")
 		x.want("group grant oncall kill --user ann", 0)

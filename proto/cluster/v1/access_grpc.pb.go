@@ -52,10 +52,10 @@ type AccessClient interface {
 	Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (*AuditResponse, error)
 	// Sends a standby's audit lines to the leader.
 	RecordAudit(ctx context.Context, in *RecordAuditRequest, opts ...grpc.CallOption) (*Empty, error)
-	// Creates or replaces a secret of the caller.
+	// Creates or replaces a secret of the caller or of a group.
 	SetSecret(ctx context.Context, in *SetSecretRequest, opts ...grpc.CallOption) (*Empty, error)
 	DeleteSecrets(ctx context.Context, in *DeleteSecretsRequest, opts ...grpc.CallOption) (*Empty, error)
-	// Lists the caller's secrets, or all for an operator, without their values.
+	// Lists the secrets of the caller and the caller's groups, or all for an operator, without their values.
 	Secrets(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*SecretsResponse, error)
 	// Encrypts all secrets under the leader's primary key.
 	RekeySecrets(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*RekeySecretsResponse, error)
@@ -217,10 +217,10 @@ type AccessServer interface {
 	Audit(context.Context, *AuditRequest) (*AuditResponse, error)
 	// Sends a standby's audit lines to the leader.
 	RecordAudit(context.Context, *RecordAuditRequest) (*Empty, error)
-	// Creates or replaces a secret of the caller.
+	// Creates or replaces a secret of the caller or of a group.
 	SetSecret(context.Context, *SetSecretRequest) (*Empty, error)
 	DeleteSecrets(context.Context, *DeleteSecretsRequest) (*Empty, error)
-	// Lists the caller's secrets, or all for an operator, without their values.
+	// Lists the secrets of the caller and the caller's groups, or all for an operator, without their values.
 	Secrets(context.Context, *PageRequest) (*SecretsResponse, error)
 	// Encrypts all secrets under the leader's primary key.
 	RekeySecrets(context.Context, *Empty) (*RekeySecretsResponse, error)

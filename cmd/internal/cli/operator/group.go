@@ -38,8 +38,9 @@ func NewGroup(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group",
 		Short: "Manage groups of users, and let them see or kill others' jobs",
-		Long: `A group can read or kill the jobs of a user or in a queue, and can submit to the
-queues that list it. Only operators change groups. Changes apply immediately.`,
+		Long: `A group can read or kill the jobs of a user or in a queue, submit to the queues
+that list it, and share secrets (see "hearth secret set --help"). Only operators
+change groups. Changes apply immediately.`,
 		Example: "  hearth group add oncall ann bob\n  hearth group grant oncall read --user airflow\n" +
 			"  hearth queue set prod --groups oncall",
 		Args: cobra.NoArgs,
@@ -150,7 +151,8 @@ func groupsTable(w io.Writer, groups []GroupView) error {
 
 func newGroupDelete(s cmdutil.Streams) *cobra.Command {
 	return cmdutil.ClientCommand(s, &cobra.Command{
-		Use: "delete GROUP", Short: "Delete a group that no queue lists", Args: groupArgs(takes(1, "one group")),
+		Use: "delete GROUP", Short: "Delete a group that has no secrets and that no queue lists",
+		Args: groupArgs(takes(1, "one group")),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		change := map[string]string{model.GroupSetting(args[0], model.OptionExists): "false"}
 		if err := c.SetSettings(ctx, change); err != nil {

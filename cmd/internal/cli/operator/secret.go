@@ -51,8 +51,14 @@ func newSecretSet(s cmdutil.Streams) *cobra.Command {
 		Short: "Create or replace a secret",
 		Long: `Read a value of up to 64 KiB from a prompt or standard input, and store it. A
 single line of text loses its final newline; anything else is stored unchanged.
-Running processes keep the old value.`,
-		Example: "  hearth secret set shop-db\n  hearth secret set gcs-key <service-account.json",
+Running processes keep the old value.
+
+With --group, an operator stores a secret for all members of a group. Each launch
+of a process checks the membership, and a user's own secret of the same name
+takes precedence. A member's job can print the value, so change the password
+when a member leaves.`,
+		Example: "  hearth secret set shop-db\n  hearth secret set gcs-key <service-account.json\n" +
+			"  hearth secret set --group analysts lake-db",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || strings.Contains(args[0], "=") { // the error for a bad name would print the value
 				return cmdutil.Usagef("takes one name; type the value at the prompt, or write it to standard input, " +
@@ -65,13 +71,31 @@ Running processes keep the old value.`,
 			return err
 		},
 	}
+	group := bindGroup(cmd, "store the secret for the members of this `GROUP` (operators only)")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		if err := c.SetSecret(ctx, args[0], value); err != nil {
+		if err := c.SetGroupSecret(ctx, *group, args[0], value); err != nil {
 			return nil, nil, err
 		}
-		return cmdutil.Done("set secret %s", args[0])
+		return cmdutil.Done("set secret %s%s", args[0], ofGroup(*group))
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+// bindGroup adds --group. It refuses an empty name, as from an unset variable, which would select the caller's secret.
+func bindGroup(cmd *cobra.Command, usage string) *string {
+	var group string
+	cmd.Flags().Func("group", usage, func(name string) error {
+		group = name
+		return model.ValidGroupName(name)
+	})
+	return &group
+}
+
+func ofGroup(group string) string {
+	if group == "" {
+		return ""
+	}
+	return " of group " + group
 }
 
 // askHidden reads from a prompt that does not echo, or else from standard input.
@@ -107,13 +131,17 @@ func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
 func newSecretList(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List your secrets, or as an operator those of all users",
+		Short: "List your own and your groups' secrets, or as an operator all",
 		Args:  cobra.NoArgs,
 	}
 	user := cmdutil.BindUser(cmd, "only secrets of this user")
+	group := bindGroup(cmd, "only secrets of this `GROUP`")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		list, err := c.Secrets(ctx)
-		list = slices.DeleteFunc(list, func(x api.SecretView) bool { return user.Excludes(x.User) })
+		list = slices.DeleteFunc(list, func(x api.SecretView) bool {
+			otherGroup := *group != "" && x.Group != *group
+			return otherGroup || user.Excludes(x.User)
+		})
 		const hint = "no secrets; store one with `hearth secret set NAME`"
 		table := func(w io.Writer) error { return secretsTable(w, list) }
 		return SecretsView{Version: api.ViewVersion, Secrets: list}, orEmpty(s, len(list), hint, table), err
@@ -122,10 +150,10 @@ func newSecretList(s cmdutil.Streams) *cobra.Command {
 }
 
 func secretsTable(w io.Writer, secrets []api.SecretView) error {
-	t := cmdutil.NewTable(w, "NAME", "USER", "UPDATED", "ENCRYPTION KEY ID").
+	t := cmdutil.NewTable(w, "NAME", "USER", "GROUP", "UPDATED", "ENCRYPTION KEY ID").
 		WideOnly("ENCRYPTION KEY ID").Spare("UPDATED")
 	for _, secret := range secrets {
-		t.Row(secret.Name, secret.User, cmdutil.Time(secret.UpdatedAt), secret.KeyID)
+		t.Row(secret.Name, secret.User, secret.Group, cmdutil.Time(secret.UpdatedAt), secret.KeyID)
 	}
 	return t.Flush()
 }
@@ -139,8 +167,9 @@ func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 		Args:    takes(1, "one name"),
 	}
 	user := cmdutil.BindUser(cmd, "owner of the secret; only an operator may name another user")
+	group := bindGroup(cmd, "the `GROUP` that owns the secret (operators only)")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		req := api.DeleteSecretsRequest{User: user.String(), Name: args[0]}
+		req := api.DeleteSecretsRequest{User: user.String(), Group: *group, Name: args[0]}
 		before, listErr := c.Secrets(ctx) // a leaked secret must be deleted even if this fails
 		if err := c.DeleteSecrets(ctx, req); err != nil {
 			return nil, nil, err
@@ -148,7 +177,7 @@ func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 		if err := cmp.Or(listErr, warnOfDependents(ctx, c, safetext.NewWriter(s.Err), before)); err != nil {
 			_, _ = fmt.Fprintf(s.Err, "hearth: warning: cannot check which schedules and jobs will fail: %v\n", err)
 		}
-		return cmdutil.Done("deleted secret %s", req.Name)
+		return cmdutil.Done("deleted secret %s%s", req.Name, ofGroup(*group))
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }
@@ -160,16 +189,22 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 	if err != nil {
 		return err
 	}
-	deleted := map[string][]string{} // names by user
-	for _, old := range before {
-		same := func(x api.SecretView) bool { return x.User == old.User && x.Name == old.Name }
-		if !slices.ContainsFunc(after, same) {
-			user := strings.TrimSuffix(old.User, model.QualifiedName("", false))
-			deleted[user] = append(deleted[user], old.Name)
+	settings, err := c.Settings(ctx)
+	if err != nil {
+		return err
+	}
+	usable := func(list []api.SecretView, user string) (names []string) {
+		for _, x := range list {
+			if strings.TrimSuffix(x.User, model.QualifiedName("", false)) == user || settings.InGroup(user, x.Group) {
+				names = append(names, x.Name)
+			}
 		}
+		return names
 	}
 	warn := func(user string, req api.SubmissionRequest, who, effect string) {
-		if len(deleted[user]) == 0 {
+		kept := usable(after, user)
+		lost := slices.DeleteFunc(usable(before, user), func(name string) bool { return slices.Contains(kept, name) })
+		if len(lost) == 0 {
 			return
 		}
 		submitted, err := c.ReadSubmission(ctx, req)
@@ -177,7 +212,7 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 			return
 		}
 		needed := slices.Collect(maps.Values(submitted.Secrets))
-		for _, name := range deleted[user] {
+		for _, name := range lost {
 			if slices.Contains(needed, name) {
 				_, _ = fmt.Fprintf(w, "hearth: warning: %s needs %s, and %s until `hearth secret set %[2]s`\n",
 					who, name, effect)

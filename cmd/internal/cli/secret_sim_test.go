@@ -1,0 +1,83 @@
+//go:build linux
+
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/workerd"
+)
+
+func (x team) startSecretsWorker() {
+	x.c.TuneWorker = func(host string, deps *workerd.Deps) {
+		src := x.ca.Source(x.t, tlsconf.RoleWorker, host, x.c.Addr(host))
+		deps.ServerTLS, deps.ClientTLS, deps.CABundle = src.Server(), src.Client(), src.Authorities
+	}
+	x.c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192, SharedSecrets: true})
+	x.c.AwaitWorkers(1, 10*time.Second)
+}
+
+// setSecret runs `hearth secret set` with a value on its standard input.
+func (s *simCLI) setSecret(args, value string, code int, texts ...string) {
+	s.t.Helper()
+	s.s.In = strings.NewReader(value)
+	s.want("secret set "+args, code, texts...)
+}
+
+func TestSimGroupSecrets_MembershipCountsAtEachLaunch(t *testing.T) {
+	runTeam(t, 1, func(t *testing.T, x team) {
+		x.startSecretsWorker()
+		ann, bob := x.invite("add ann --group lake"), x.invite("add bob")
+		ann.setSecret("--group lake db", "evil", cmdutil.ExitRejected, "only an operator")
+		x.setSecret("--group= db", "shared", cmdutil.ExitUsage, "group")
+		x.setSecret("--group lak db", "shared", cmdutil.ExitUsage, "there is no group lak")
+		x.setSecret("--group lake db", "shared", 0, "set secret db of group lake")
+		ann.want("secret delete --group lake db", cmdutil.ExitRejected, "only an operator")
+		ann.match("secret list", 0, `^db - lake `)
+		if v := runJSON[operator.SecretsView](bob, "secret", "list", "--group", "lake"); len(v.Secrets) > 0 {
+			t.Errorf("bob sees %+v, want no secrets", v.Secrets)
+		}
+		x.want("group delete lake", cmdutil.ExitUsage, "still has secrets")
+
+		const job = "submit --private-dir --secret DB=db "
+		bob.match(job+"-- sleep 1", cmdutil.ExitUsage, "bob has no secret")
+		ann.match(job+"--name once --wait -- sleep 1", 0)
+		x.want("operator audit -o wide", 0, "use secret db of group lake")
+		ann.match(job+"--name nightly --schedule @yearly -- sleep 1", 0)
+		ann.want("schedule run --wait nightly", 0)
+
+		array := ann.printedID(job + "--detach --cores 4 --array 2 -- sleep 60") // one index at a time
+		time.Sleep(30 * time.Second)
+		x.want("group remove lake ann", 0)
+		const lacks = "neither ann nor a group of theirs has the secret db"
+		ann.want("wait "+array, cmdutil.ExitFailed, lacks)
+		ann.want("rerun once", cmdutil.ExitUsage, lacks)
+		ann.want("schedule run nightly", cmdutil.ExitUsage, lacks)
+		if v := runJSON[api.ScheduleView](ann, "schedule", "show", "nightly"); !strings.Contains(strings.Join(v.Problems, ""), lacks) {
+			t.Errorf("the schedule has the problems %q, want the secret", v.Problems)
+		}
+
+		x.want("group add lake ann", 0)
+		x.c.Net.Partition("w1", x.master.Host) // a process gets its secrets only until it has started
+		ref := model.ExecutorRef{Job: model.JobID(ann.printedID("rerun once"))}
+		wantValue := func(want model.Secret) {
+			t.Helper()
+			placed, _ := x.master.View().Executor(ref)
+			if got, err := x.master.Services.Access.ProcessSecrets(t.Context(), ref, placed.Secret); err != nil || got["db"] != want {
+				t.Errorf("got %q and the error %v, want %q", got["db"].Reveal(), err, want.Reveal())
+			}
+		}
+		wantValue("shared")
+		ann.setSecret("db", "own", 0)
+		wantValue("own")
+		ann.match("secret delete db", 0, `\Adeleted secret db$`) // and no warning, because the group has one
+		x.want("secret delete --group lake db", 0, "schedule nightly needs db")
+	})
+}
