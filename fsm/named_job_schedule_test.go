@@ -114,7 +114,8 @@ func TestSchedule_DueTimeHasOneRunOrOneReason(t *testing.T) {
 	w.must(deleteSecrets("ann", "db", false))
 	w.must(w.runNightly(4))
 	w.nightlyRunsAre("KILLED 1 x1", "SKIPPED 2 x2", "KILLED 0 x0", "SKIPPED 4 x1")
-	if got := w.nightly().Runs[3].Reason; !cmp.Equal([]string{got}, w.v().Refusals(nightlyKey(), s)) || !strings.Contains(got, `"db" for PASSWORD`) {
+	const missing = "for PASSWORD: neither ann nor a group of theirs has the secret db;"
+	if got := w.nightly().Runs[3].Reason; !cmp.Equal([]string{got}, w.v().Refusals(nightlyKey(), s)) || !strings.Contains(got, missing) {
 		t.Errorf("the reason is %q and the refusals are %q, want the missing secret in both", got, w.v().Refusals(nightlyKey(), s))
 	}
 }

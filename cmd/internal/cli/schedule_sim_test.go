@@ -216,8 +216,8 @@ func TestSimSchedule_OtherUsers(t *testing.T) {
 		ann.match("secret delete db", 0, "schedule etl needs db", stream+`\) needs db`, "^deleted secret db")
 		time.Sleep(time.Second) // for the standby
 		ann.match("status -o wide", 0, `SCHEDULE_FAILING .*etl.*its next run cannot start`)
-		ann.match("schedule list -o wide", 0, `^etl ann .*secret "db" for DB`)
-		ann.match("why -o wide etl", 0, `secret "db" for DB`)
+		ann.match("schedule list -o wide", 0, `^etl ann .*secret for DB: .* the secret db;`)
+		ann.match("why -o wide etl", 0, `secret for DB: .* the secret db;`)
 		ann.match("schedule show etl -o wide", 0, `^problem secret for DB: .* the secret db; .*hearth secret set db`)
 		ann.match("schedule show etl --submission", 0, "private-program")
 		bob.match("schedule show etl --user ann", 0, "@yearly")
