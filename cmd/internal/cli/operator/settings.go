@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // SettingsView is the output of `hearth settings get -o json`.
@@ -172,6 +174,31 @@ func parseAssignments(args []string) (map[string]string, error) {
 	return cmdutil.ParseSettings(args)
 }
 
+// settingsToSet returns the settings in properties files and arguments, of which later ones take precedence.
+func settingsToSet(files, args []string) (map[string]string, error) {
+	values := map[string]string{}
+	for _, file := range files {
+		data, err := os.ReadFile(file)
+		if err != nil {
+			return nil, cmdutil.Usagef("--properties-file: %v", err)
+		}
+		props, err := sparkconf.Parse(data)
+		if err != nil {
+			return nil, cmdutil.Usagef("--properties-file %s: %v", file, err)
+		}
+		if len(props) == 0 {
+			return nil, cmdutil.Usagef("--properties-file %s: it has no settings; write one NAME VALUE per line", file)
+		}
+		maps.Copy(values, props)
+	}
+	if len(files)+len(args) == 0 {
+		return nil, cmdutil.Usagef("takes NAME=VALUE arguments, or --properties-file")
+	}
+	given, err := parseAssignments(args)
+	maps.Copy(values, given)
+	return values, err
+}
+
 const settingsHelp = `Change cluster settings atomically. For limits, 0 means unlimited. To
 configure queues, use "hearth queue set".
 
@@ -214,19 +241,25 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	set := cmdutil.ClientCommand(s, &cobra.Command{
-		Use:   "set NAME=VALUE...",
+	set := &cobra.Command{
+		Use:   "set [NAME=VALUE...]",
 		Short: "Change cluster settings",
 		Long:  settingsHelp,
 		Example: "  hearth settings set spread_out_apps=false default_cores=8\n" +
 			"  hearth settings set policy=fair user_cores=16 user.alice.max_cores=64\n" +
-			"  hearth settings set spark.executor.memory=4g spark.sql.session.timeZone=UTC",
-		Args: cobra.MinimumNArgs(1),
-	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		values, err := parseAssignments(args)
-		if err != nil {
-			return nil, nil, err
-		}
+			"  hearth settings set spark.executor.memory=4g spark.sql.session.timeZone=UTC\n" +
+			"  hearth settings set --properties-file lake.conf",
+	}
+	files := set.Flags().StringArray("properties-file", nil, "read settings from a `FILE` like spark-defaults.conf; "+
+		"arguments override it, and settings that it omits stay as they are (repeatable)")
+	var values map[string]string
+	set.Args = func(_ *cobra.Command, args []string) (err error) {
+		values, err = settingsToSet(*files, args)
+		return err
+	}
+	set = cmdutil.ClientCommand(s, set, func(
+		ctx context.Context, c *cmdutil.Session, _ []string,
+	) (any, func(io.Writer) error, error) {
 		if err := c.SetSettings(ctx, values); err != nil {
 			return nil, nil, err
 		}
