@@ -29,6 +29,7 @@ type SubmitJobResponse struct {
 	Token      model.Secret // authenticates an application's driver session
 	Key        model.Secret // see model.Job.Key; only a master's Spark gateway receives it
 	Sizing     string       // what the leader has chosen for the executors of a Spark driver; may be empty
+	Warning    string       // names the secrets from the cluster's defaults that the owner lacks; may be empty
 	Index      uint64
 	LeaderAddr string
 }

@@ -25,6 +25,7 @@ type SetScheduleResponse struct {
 	Schedule ScheduleView `json:"schedule"`
 	Updated  bool         `json:"updated"` // it existed before
 	Index    uint64       `json:"-"`
+	Warning  string       `json:"-"` // as in SubmitJobResponse
 	// ActiveRuns lists the owner's first few active jobs with the schedule's name.
 	ActiveRuns []model.JobID `json:"active_runs,omitempty"`
 }
@@ -147,9 +148,10 @@ type RunView struct {
 
 // RunResponse identifies the job that a rerun, or a run of a schedule, has started.
 type RunResponse struct {
-	ID     model.JobID `json:"id"`
-	Index  uint64      `json:"-"`
-	Sizing string      `json:"-"` // as in SubmitJobResponse
+	ID      model.JobID `json:"id"`
+	Index   uint64      `json:"-"`
+	Sizing  string      `json:"-"` // as in SubmitJobResponse
+	Warning string      `json:"-"` // as in SubmitJobResponse
 }
 
 // SubmissionRequest selects either a job or a schedule.

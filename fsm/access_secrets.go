@@ -177,9 +177,10 @@ func explainNoSecret(err error, user, name string) error {
 	return err
 }
 
-// admitSecrets checks that the caller has the secrets of a spec. A rejection is audited, so it omits the
+// admitSecrets checks that the caller has the required secrets of a spec. A rejection is audited, so it omits the
 // name, which may be a misplaced value.
-func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Result, bool) {
+func (t *tx) admitSecrets(c *replogv1.Command, spec *model.JobSpec) (Result, bool) {
+	secrets := spec.RequiredSecrets()
 	if len(secrets) == 0 {
 		return Result{}, true
 	}
@@ -193,8 +194,8 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 		}
 		defaults, _ := model.ParseSecrets(t.meta.settings.SparkDefaults[model.SparkSecretsProperty])
 		if name := defaults[target]; name == secrets[target] {
-			return reject(model.RejectInvalid, "the cluster's defaults need the secret %q for %s; "+
-				"create it with `hearth secret set %[1]s`, or leave them out with --secret ''", name, target), false
+			err = explainNoSecret(err, c.GetPrincipal(), name) // a default is public
+			return reject(model.RejectInvalid, "the job's own settings need %s, but %v", target, err), false
 		}
 		return reject(model.RejectInvalid,
 			"%s has no secret with the name that you gave for %s (not shown, in case it is a value); "+
@@ -207,7 +208,7 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 // checkStoredSecrets checks that the owner still has the secrets of a submission that was admitted earlier. Unlike
 // admitSecrets, it names a missing one: that name has been a secret's or is a default, so it is no misplaced value.
 func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) (Result, bool) {
-	secrets := s.Secrets
+	secrets := s.RequiredSecrets()
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		name := secrets[target]
 		if _, err := findSecret(t.secrets.get, t.meta.settings, key.Owner, key.Verified, name); err != nil {
@@ -229,6 +230,28 @@ func (t *tx) inheritSecretProperties(spec *model.JobSpec) {
 	if len(properties) > 0 {
 		spec.Secrets, spec.Require = properties, model.WithCapability(spec.Require, model.CapabilitySecrets)
 	}
+}
+
+// inheritOptionalSecrets lets executors start without the secrets that their driver can start without.
+func (t *tx) inheritOptionalSecrets(spec *model.JobSpec) {
+	d, ok := t.sparkDriverOf(spec)
+	if !ok {
+		return
+	}
+	spec.OptionalSecrets = nil
+	for _, target := range d.Spec.OptionalSecrets {
+		if spec.Secrets[target] == d.Spec.Secrets[target] {
+			spec.OptionalSecrets = append(spec.OptionalSecrets, target)
+		}
+	}
+}
+
+// SecretsWarning names the optional secrets of a spec that its owner lacks now, or returns "".
+func (v *View) SecretsWarning(key model.JobKey, spec *model.JobSpec) string {
+	return spec.SkippedSecretsWarning(func(name string) bool {
+		_, err := v.SecretFor(key, name)
+		return err == nil
+	})
 }
 
 // admitAppSecrets also keeps a cluster-mode driver from reaching more of its owner's secrets through an
@@ -261,7 +284,7 @@ func (t *tx) auditSecrets(c *replogv1.Command, secrets map[string]string, job st
 	}
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(secrets))) {
 		switch s, err := t.callersSecret(c, name); {
-		case err != nil:
+		case err != nil: // it is optional
 		case s.Group() != "":
 			t.auditLine(c, "use secret "+name+" of "+s.Owner, job)
 		default:

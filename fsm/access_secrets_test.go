@@ -128,3 +128,22 @@ func TestSecrets_SecondRestoreTakesNewerBackup(t *testing.T) {
 		w.secretsAre("ann/added=2 ann/changed=2 ann/changed-here=3")
 	}
 }
+
+func TestSecrets_ExecutorsLackWhatTheirDriverMayLack(t *testing.T) {
+	t.Parallel()
+	w, driver, app := newWorld(t).withWorkers(1, 4), driverOf(true), sparkSpec()
+	driver.SparkSubmit, driver.Secrets = true, map[string]string{"A": "db"}
+	for _, optional := range [][]string{nil, {"A", "A"}, {"A", "B"}} {
+		driver.OptionalSecrets = optional
+		w.rejected(asSubmitter("ann", "certificate", submitDriver(driver)), model.RejectInvalid)
+	}
+	driver.OptionalSecrets = []string{"A"}
+	id := w.must(asSubmitter("ann", "certificate", submitDriver(driver))).Job
+	w.launch(id, "w1")
+	app.Secrets = map[string]string{"B": "db"} // the program's own choice
+	w.rejected(asSubmitter("ann", id.Ref(1).String(), regApp(app)), model.RejectInvalid)
+	app.Secrets = driver.Secrets
+	if got := w.app(w.must(asSubmitter("ann", id.Ref(1).String(), regApp(app))).Job).Spec; len(got.RequiredSecrets()) > 0 {
+		t.Errorf("the executors require %v, want no secret", got.RequiredSecrets())
+	}
+}

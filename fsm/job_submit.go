@@ -31,7 +31,7 @@ func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
 	if res, ok := prepare(c, j); !ok {
 		return res
 	}
-	if res, ok := t.admitSecrets(c, j.Spec.Secrets); !ok {
+	if res, ok := t.admitSecrets(c, &j.Spec); !ok {
 		return res
 	}
 	if res, ok := t.admitNotify(j.Spec.Notify); !ok {
@@ -86,6 +86,7 @@ func (t *tx) prepareApp(c *replogv1.Command, a *model.Job) (Result, bool) {
 	}
 	t.requireDriversPython(spec)
 	t.inheritSecretProperties(spec)
+	t.inheritOptionalSecrets(spec)
 	if res, ok := t.admitAppSecrets(spec); !ok {
 		return res, false
 	}

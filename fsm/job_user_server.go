@@ -27,7 +27,7 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	old, running := t.serverDriver(next.Key())
 	if running && !p.GetRestart() {
 		// The spec is not used, but a refusal keeps a misplaced value of a secret out of the log.
-		if res, ok := t.admitSecrets(c, spec.Secrets); !ok {
+		if res, ok := t.admitSecrets(c, &spec); !ok {
 			return res
 		}
 		return Result{Job: old.ID}

@@ -32,7 +32,7 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
 	}
 	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name}
-	if res, ok := t.admitSecrets(c, s.Secrets); !ok {
+	if res, ok := t.admitSecrets(c, &s); !ok {
 		return res
 	}
 	if refusals := t.refusals(key, s); len(refusals) > 0 {

@@ -23,6 +23,9 @@ type ProcessSpec struct {
 	// Secrets maps targets to names of stored secrets of the owner or the owner's groups, and requires
 	// CapabilitySecrets. A target is VARIABLE, file:VARIABLE or a Spark property.
 	Secrets map[string]string
+	// OptionalSecrets lists the sorted targets of Secrets that only the cluster's defaults name. A process starts
+	// without those that its owner lacks at its launch.
+	OptionalSecrets []string
 	// Require lists the labels that a worker must have, including capabilities.
 	Require map[string]string
 	// Disconnect applies on a disconnected worker. Empty means DisconnectKeep.
@@ -77,7 +80,7 @@ func WithCapability(require map[string]string, capability string) map[string]str
 func (s ProcessSpec) clone() ProcessSpec {
 	s.Command.Argv, s.Command.Env = slices.Clone(s.Command.Argv), slices.Clone(s.Command.Env)
 	s.Files = slices.Clone(s.Files)
-	s.Secrets = maps.Clone(s.Secrets)
+	s.Secrets, s.OptionalSecrets = maps.Clone(s.Secrets), slices.Clone(s.OptionalSecrets)
 	s.Artifacts = slices.Clone(s.Artifacts)
 	s.Require, s.SparkProperties = maps.Clone(s.Require), maps.Clone(s.SparkProperties)
 	return s
@@ -88,6 +91,9 @@ func (s ProcessSpec) validate(spark bool) []error {
 	bad := appendInvalid(&errs)
 	validateLabels(bad, "require", s.Require)
 	errs = append(errs, validateSecrets(s.Secrets, spark)...)
+	if len(s.RequiredSecrets())+len(s.OptionalSecrets) != len(s.Secrets) {
+		bad("optional secrets: each must be a different target of the job's secrets")
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.Require)) {
 		if IsCapability(name) && s.Require[name] != CapabilityValue {
 			bad("require: capability %.64q: its value must be %s", name, CapabilityValue)
@@ -161,6 +167,9 @@ func (s ProcessSpec) bytes() int {
 	}
 	for target, name := range s.Secrets {
 		n += len(target) + len(name)
+	}
+	for _, target := range s.OptionalSecrets {
+		n += len(target)
 	}
 	for _, f := range s.Files {
 		n += len(f.Name) + len(f.Data)

@@ -116,6 +116,33 @@ func FormatSecrets(secrets map[string]string) string {
 	return strings.Join(entries, ",")
 }
 
+// RequiredSecrets returns Secrets without OptionalSecrets. The caller must not modify the result.
+func (s *ProcessSpec) RequiredSecrets() map[string]string {
+	if len(s.OptionalSecrets) == 0 {
+		return s.Secrets
+	}
+	required := maps.Clone(s.Secrets)
+	for _, target := range s.OptionalSecrets {
+		delete(required, target)
+	}
+	return required
+}
+
+// SkippedSecretsWarning tells a user which OptionalSecrets a job lacks, or returns "" if has reports them all.
+func (s *ProcessSpec) SkippedSecretsWarning(has func(name string) bool) string {
+	var skipped []string
+	for _, target := range s.OptionalSecrets {
+		if name := s.Secrets[target]; !has(name) && !slices.Contains(skipped, name) {
+			skipped = append(skipped, name)
+		}
+	}
+	if len(skipped) == 0 {
+		return ""
+	}
+	return "Spark runs without these secrets from the cluster's defaults: " + strings.Join(skipped, ", ") +
+		"; to use them, you must be in exactly one group that has them, or store your own with `hearth secret set`"
+}
+
 func validateSecrets(secrets map[string]string, spark bool) (errs []error) {
 	if len(secrets) == 0 {
 		return nil

@@ -21,7 +21,7 @@ type SecretService interface {
 	// RekeySecrets encrypts all secrets under the primary key, and returns its ID. Leader only.
 	RekeySecrets(ctx context.Context) (string, error)
 	// ProcessSecrets returns the values, by name, of the secrets of a process that the calling worker is
-	// launching. credential is the launch request's Secret.
+	// launching, without the optional ones that its owner lacks. credential is the launch request's Secret.
 	ProcessSecrets(ctx context.Context, ref model.ExecutorRef, credential model.Secret) (map[string]model.Secret, error)
 }
 

@@ -16,7 +16,7 @@ import (
 // [Gate.Admit].
 type Actions interface {
 	// Submit submits a job. Calls with the same requestID, unless it is empty, return the same job.
-	Submit(r *http.Request, token, requestID string, spec model.JobSpec) (model.JobID, error)
+	Submit(r *http.Request, token, requestID string, spec model.JobSpec) (api.SubmitJobResponse, error)
 	// KillJob takes a full ID. That of an application does not stand for its cluster-mode driver.
 	KillJob(r *http.Request, token string, id model.JobID) error
 	// Rerun starts a terminated job again, and returns the new job. The leader resolves job, where a name selects

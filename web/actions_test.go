@@ -19,10 +19,11 @@ const (
 
 // fakeActions records its calls and returns err.
 type fakeActions struct {
-	calls  []string
-	err    error
-	spec   model.JobSpec // of the last submission
-	driver model.JobSpec
+	warning string // of a submitted driver
+	calls   []string
+	err     error
+	spec    model.JobSpec // of the last submission
+	driver  model.JobSpec
 
 	secrets api.SecretsResponse
 	tokens  []api.TokenView
@@ -36,13 +37,13 @@ func (k *fakeActions) record(token string, what any) error {
 	return k.err
 }
 
-func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.JobSpec) (model.JobID, error) {
+func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.JobSpec) (api.SubmitJobResponse, error) {
 	if spec.IsDriver() {
 		k.driver = spec
-		return "driver-1", k.record(token, "submit driver")
+		return api.SubmitJobResponse{Job: "driver-1", Warning: k.warning}, k.record(token, "submit driver")
 	}
 	k.spec = spec
-	return someApp, k.record(token, "submit")
+	return api.SubmitJobResponse{Job: someApp}, k.record(token, "submit")
 }
 
 func (k *fakeActions) KillJob(_ *http.Request, token string, id model.JobID) error {

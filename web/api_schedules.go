@@ -62,7 +62,7 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	warnings := attention.ScheduleWarnings(resp.Schedule, submission, s.KillGraceMs, s.Taken)
-	setWarning(w, append(warnings, warning, resp.ActiveRunWarning())...)
+	setWarning(w, append(warnings, warning, resp.Warning, resp.ActiveRunWarning())...)
 	return writeJSON(w, resp)
 }
 

@@ -102,12 +102,12 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id, err := h.cfg.Actions.Submit(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
+	resp, err := h.cfg.Actions.Submit(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
 	if err != nil {
 		return err
 	}
-	setWarning(w, warning)
-	return writeJSON(w, &apiv1.JobRef{Id: string(id)})
+	setWarning(w, warning, resp.Warning)
+	return writeJSON(w, &apiv1.JobRef{Id: string(resp.Job)})
 }
 
 // submittedJob calls specOf with the cluster's current masters and defaults.

@@ -15,7 +15,7 @@ import (
 // postDriver submits a driver to a cluster with an open Spark port.
 func postDriver(t *testing.T, fields string) (model.JobSpec, http.Header) {
 	t.Helper()
-	k, s := &fakeActions{}, newFake()
+	k, s := &fakeActions{warning: "from the leader"}, newFake()
 	s.snap.Cluster.Masters[0].SparkAddr = "m1:7077"
 	w := request(handlerOf(s, func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/jobs", body(`{"deploy_mode": "cluster", `+fields+"}"))
 	if !strings.Contains(w.Body.String(), `"id": "driver-1"`) {
@@ -56,7 +56,7 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 	wants(t, strings.Join(got.Command.Argv, " "), "./a.py x")
 	wants(t, string(sparkconf.Encode(got.SparkProperties)), "spark://m1:7077", "{{A}}", "spark.executorEnv.A=1")
 	wants(t, string(sparkconf.Encode(got.OwnSettings.Properties)), "spark.driver.cores=2", "spark.hearth.driver.require=")
-	wants(t, header.Get("Hearth-Warning"), "spark.a")
+	wants(t, header.Get("Hearth-Warning"), "spark.a", "from the leader")
 }
 
 func TestSubmitDriver_Defaults(t *testing.T) {

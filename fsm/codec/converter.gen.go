@@ -1336,6 +1336,7 @@ func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.Proces
 	replogv1ProcessSpec.ScheduledTime = source.ScheduledTime
 	replogv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
 	replogv1ProcessSpec.TimeZone = source.TimeZone
+	replogv1ProcessSpec.OptionalSecrets = source.OptionalSecrets
 	return &replogv1ProcessSpec
 }
 
@@ -1858,6 +1859,7 @@ func pReplogv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proces
 		modelProcessSpec.SparkProperties = decodeLabels((*source).SparkProperties)
 		modelProcessSpec.Python = pReplogv1PythonToPModelPython((*source).Python)
 		modelProcessSpec.Secrets = decodeLabels((*source).Secrets)
+		modelProcessSpec.OptionalSecrets = (*source).OptionalSecrets
 		modelProcessSpec.Require = decodeLabels((*source).Require)
 		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs

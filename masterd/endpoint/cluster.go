@@ -70,6 +70,7 @@ func (s *ClusterService) SubmitJob(
 		return api.SubmitJobResponse{}, err
 	}
 	resp := api.SubmitJobResponse{Job: res.Job, Token: res.Token, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}
+	resp.Warning = secretsWarning(s.View(), res.Job)
 	// A repeated request gets the key of the first one.
 	if d, ok := s.View().JobOrEvicted(res.Job); ok && getsKey {
 		resp.Key = d.Key

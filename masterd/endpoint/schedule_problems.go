@@ -37,7 +37,7 @@ type knownObstacles struct {
 	texts       []string
 	// queue and secrets are those of the next run, under the current defaults.
 	queue   string
-	secrets map[string]string
+	secrets map[string]string // the required ones
 }
 
 // scheduleChecker says what would keep the runs of schedules from starting. It is not safe for concurrent use.
@@ -115,7 +115,7 @@ func (c scheduleChecker) findObstacles(j *model.NamedJob) knownObstacles {
 	if err == nil {
 		_, err = adapt(idleSite, c.v, j.Key, &s)
 	}
-	known := knownObstacles{submitIndex: j.Schedule.SubmitIndex, queue: s.Queue, secrets: s.Secrets}
+	known := knownObstacles{submitIndex: j.Schedule.SubmitIndex, queue: s.Queue, secrets: s.RequiredSecrets()}
 	if err != nil {
 		known.texts = []string{err.Error()}
 	} else {

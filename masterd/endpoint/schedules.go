@@ -87,7 +87,7 @@ func (s *ScheduleService) SetSchedule(
 		// The other problems would have failed the submission.
 		resp.Schedule.Problems = append(resp.Schedule.Problems, s.Views.checker(v).obstacles(j).texts...)
 	}
-	resp.ActiveRuns = activeRuns(v, key)
+	resp.ActiveRuns, resp.Warning = activeRuns(v, key), v.SecretsWarning(key, &req.Submission)
 	return resp, nil
 }
 
@@ -202,7 +202,8 @@ func (s *ScheduleService) RunSchedule(
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing}, nil
+	warning := secretsWarning(s.Views.View(), res.Job)
+	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing, Warning: warning}, nil
 }
 
 // Schedules implements rpc.ScheduleService.

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -199,7 +202,8 @@ func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 }
 
 // ProcessSecrets decrypts the secrets of a process for its worker. Any master may serve it: one that has
-// applied the placement has applied every earlier change of a secret or of a group's members.
+// applied the placement has applied every earlier change of a secret or of a group's members. The result omits
+// the optional secrets that the owner lacks.
 func (s *SecretService) ProcessSecrets(
 	ctx context.Context, ref model.ExecutorRef, credential model.Secret,
 ) (map[string]model.Secret, error) {
@@ -214,29 +218,45 @@ func (s *SecretService) ProcessSecrets(
 		return nil, fmt.Errorf("%w: only the worker that is launching %s may read its secrets",
 			model.ErrUnauthenticated, ref)
 	}
-	if s.Secured && v.VerifiedOwner(ref.Job) == "" {
-		return nil, errUnverifiedOwner
-	}
-	keys, err := s.loadKeys()
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
-	}
 	j, _ := v.Job(ref.Job) // launchingWorker has found its process
-	owner, targets := model.QualifiedName(j.Principal, j.Verified), j.Spec.Secrets
-	values := map[string]model.Secret{}
-	for _, name := range targets {
-		secret, err := v.SecretFor(j.JobKey(), name)
-		if err != nil {
+	targets, required := maps.Clone(j.Spec.Secrets), j.Spec.RequiredSecrets()
+	if s.Secured && !j.Verified {
+		if len(required) > 0 {
+			return nil, errUnverifiedOwner
+		}
+		clear(targets)
+	}
+	loadKeys, values := sync.OnceValues(s.loadKeys), map[string]model.Secret{}
+	for _, target := range slices.Sorted(maps.Keys(targets)) {
+		secret, err := v.SecretFor(j.JobKey(), targets[target])
+		if err != nil && required[target] != "" {
 			return nil, fmt.Errorf("%w: %w", model.ErrNotFound, err)
 		}
-		values[name], err = keys.Decrypt(secret)
+		if err != nil {
+			delete(targets, target)
+			continue
+		}
+		keys, err := loadKeys()
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
+		}
+		values[secret.Name], err = keys.Decrypt(secret)
 		if err != nil {
 			return nil, err
 		}
 	}
-	s.Log.Info("sent secrets to a worker",
-		"process", ref.String(), "worker", string(worker), "user", owner, "secrets", model.FormatSecrets(targets))
+	s.Log.Info("sent secrets to a worker", "process", ref.String(), "worker", string(worker),
+		"user", j.JobKey().QualifiedOwner(), "secrets", model.FormatSecrets(targets))
 	return values, nil
+}
+
+// secretsWarning is api.SubmitJobResponse.Warning for a job that has just been committed.
+func secretsWarning(v *fsm.View, id model.JobID) string {
+	j, ok := v.Job(id)
+	if !ok {
+		return ""
+	}
+	return v.SecretsWarning(j.JobKey(), &j.Spec)
 }
 
 // launchingWorker returns the worker of a process that has yet to run, if the caller has that worker's

@@ -57,3 +57,18 @@ func TestProcessSecrets_NoneForUnverifiedOwnerOnSecuredCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestProcessSecrets_OmitsOptionalOnesThatTheOwnerLacks(t *testing.T) {
+	for unverified, want := range map[bool]int{false: 1, true: 0} {
+		state := teststate.New(t)
+		state.Unverified = unverified
+		s, _ := placeWithSecret(t, state)
+		s.Secured = true
+		spec := teststate.DriverSpec()
+		spec.Secrets, spec.OptionalSecrets = map[string]string{"DB": "db", "S3": "s3"}, []string{"DB", "S3"}
+		values, err := s.ProcessSecrets(teststate.AsWorker(t, teststate.Worker), state.Place(state.Submit(spec)), teststate.ProcessSecret)
+		if err != nil || len(values) != want {
+			t.Errorf("unverified %t: got %d values, %v; want %d", unverified, len(values), err, want)
+		}
+	}
+}

@@ -53,7 +53,8 @@ func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id mod
 	if err != nil {
 		return api.RunResponse{}, err
 	}
-	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing}, nil
+	warning := secretsWarning(s.Committer.View(), res.Job)
+	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing, Warning: warning}, nil
 }
 
 // ReadSubmission is Views.Submission for the caller.

@@ -88,7 +88,9 @@ func (s *UserServerService) StartConnectServer(
 	if len(existing) > 0 && existing[0].ID == res.Job { // it is still running, with the size that it has
 		sizing = ""
 	}
-	return api.SubmitJobResponse{Job: res.Job, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}, err
+	return api.SubmitJobResponse{
+		Job: res.Job, Sizing: sizing, Warning: secretsWarning(s.View(), res.Job), Index: res.Index, LeaderAddr: s.Addr,
+	}, err
 }
 
 // specWithoutEmptyValues returns a user's server. It deletes the empty values from props, so that the defaults apply

@@ -28,14 +28,15 @@ type WebActions struct {
 var _ web.Actions = WebActions{}
 
 // Submit submits a job.
-func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.JobSpec) (id model.JobID, err error) {
+func (k WebActions) Submit(
+	r *http.Request, token, requestID string, spec model.JobSpec,
+) (resp api.SubmitJobResponse, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.SubmitJob(ctx, call, spec)
-		id = resp.Job
+		resp, err = master.SubmitJob(ctx, call, spec)
 		return err
 	})
-	return id, err
+	return resp, err
 }
 
 // KillJob kills the job with a full ID.

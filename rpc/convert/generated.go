@@ -1794,6 +1794,7 @@ func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
 		apiRunResponse.ID = model.JobID((*source).Id)
 		apiRunResponse.Index = (*source).Index
 		apiRunResponse.Sizing = (*source).Sizing
+		apiRunResponse.Warning = (*source).Warning
 	}
 	return apiRunResponse
 }
@@ -1803,6 +1804,7 @@ func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
 	clusterv1RunResponse.Id = modelJobIDToString(source.ID)
 	clusterv1RunResponse.Index = source.Index
 	clusterv1RunResponse.Sizing = source.Sizing
+	clusterv1RunResponse.Warning = source.Warning
 	return &clusterv1RunResponse
 }
 
@@ -1953,6 +1955,7 @@ func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetSchedul
 		apiSetScheduleResponse.Schedule = ScheduleViewFromProto((*source).Schedule)
 		apiSetScheduleResponse.Updated = (*source).Updated
 		apiSetScheduleResponse.Index = (*source).Index
+		apiSetScheduleResponse.Warning = (*source).Warning
 		if (*source).ActiveRuns != nil {
 			apiSetScheduleResponse.ActiveRuns = make([]model.JobID, len((*source).ActiveRuns))
 			for i := 0; i < len((*source).ActiveRuns); i++ {
@@ -1974,6 +1977,7 @@ func SetScheduleResponseToProto(source api.SetScheduleResponse) *v1.SetScheduleR
 			clusterv1SetScheduleResponse.ActiveRuns[i] = modelJobIDToString(source.ActiveRuns[i])
 		}
 	}
+	clusterv1SetScheduleResponse.Warning = source.Warning
 	return &clusterv1SetScheduleResponse
 }
 
@@ -2198,6 +2202,7 @@ func SubmitJobResponseFromProto(source *v1.SubmitJobResponse) api.SubmitJobRespo
 		apiSubmitJobResponse.Token = model.Secret((*source).Token)
 		apiSubmitJobResponse.Key = model.Secret((*source).Key)
 		apiSubmitJobResponse.Sizing = (*source).Sizing
+		apiSubmitJobResponse.Warning = (*source).Warning
 		apiSubmitJobResponse.Index = (*source).Index
 		apiSubmitJobResponse.LeaderAddr = (*source).LeaderAddr
 	}
@@ -2212,6 +2217,7 @@ func SubmitJobResponseToProto(source api.SubmitJobResponse) *v1.SubmitJobRespons
 	clusterv1SubmitJobResponse.LeaderAddr = source.LeaderAddr
 	clusterv1SubmitJobResponse.Key = encodeSecret(source.Key)
 	clusterv1SubmitJobResponse.Sizing = source.Sizing
+	clusterv1SubmitJobResponse.Warning = source.Warning
 	return &clusterv1SubmitJobResponse
 }
 
@@ -3208,6 +3214,7 @@ func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.Proce
 	clusterv1ProcessSpec.ScheduledTime = source.ScheduledTime
 	clusterv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
 	clusterv1ProcessSpec.TimeZone = source.TimeZone
+	clusterv1ProcessSpec.OptionalSecrets = source.OptionalSecrets
 	return &clusterv1ProcessSpec
 }
 
@@ -3769,6 +3776,7 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 		modelProcessSpec.SparkProperties = (*source).SparkProperties
 		modelProcessSpec.Python = pClusterv1PythonToPModelPython((*source).Python)
 		modelProcessSpec.Secrets = (*source).Secrets
+		modelProcessSpec.OptionalSecrets = (*source).OptionalSecrets
 		modelProcessSpec.Require = (*source).Require
 		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs

@@ -124,6 +124,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if err != nil {
 		return model.JobSpec{}, err
 	}
+	submit.MarkDefaultSecrets(&spec, own)
 	if spec.Python != nil {
 		spec.Python.Connect = true
 	}

@@ -38,6 +38,20 @@ func (r Request) ownSettings() *model.OwnSettings {
 	return own
 }
 
+// MarkDefaultSecrets sets the OptionalSecrets of a Spark driver, given the properties that its user has chosen. A
+// secret is required if those list its target, or refer to it as in ${env:DB_PASSWORD}, which Spark would otherwise
+// use as the literal password.
+func MarkDefaultSecrets(spec *model.JobSpec, own map[string]string) {
+	listed, _ := model.ParseSecrets(own[model.SparkSecretsProperty]) // Spec reports the error
+	referenced := Request{Properties: spec.SparkProperties}.references(slices.Collect(maps.Keys(own))...)
+	spec.OptionalSecrets = nil
+	for _, target := range slices.Sorted(maps.Keys(spec.Secrets)) {
+		if listed[target] == "" && !referenced[strings.TrimPrefix(target, model.SecretFilePrefix)] {
+			spec.OptionalSecrets = append(spec.OptionalSecrets, target)
+		}
+	}
+}
+
 // Refresh updates what a stored Spark driver has learned about the cluster: the defaults beneath its OwnSettings, the
 // masters' addresses, unless masters is empty, and the workers' shuffle service, if Hearth has chosen to use it.
 // Errors are those of Spec, and leave spec unchanged.
@@ -71,6 +85,7 @@ func withCurrentDefaults(old model.JobSpec, defaults map[string]string) (model.J
 	}
 	fresh, err := r.Spec([]string{strings.TrimPrefix(old.SparkProperties["spark.master"], "spark://")})
 	fresh.OwnSettings, fresh.ScheduledTime, fresh.TimeZone = own, old.ScheduledTime, old.TimeZone
+	MarkDefaultSecrets(&fresh, own.Properties)
 	if fresh.Python.Equal(old.Python) {
 		fresh.PythonLock = old.PythonLock
 	}
@@ -99,8 +114,8 @@ func CheckDefaults(changes map[string]string) error {
 				model.ErrInvalid, name)
 		case IsCredential(name, value), model.SecretHint(nil, map[string]string{name: value}) != "":
 			return fmt.Errorf("%w: %.128q seems to hold a password, and every user can read the settings; "+
-				"have users pass it with --secret, or put it in the workers' spark-defaults.conf",
-				model.ErrInvalid, name)
+				"store it with `hearth secret set --group`, and name that secret in %s",
+				model.ErrInvalid, name, model.SparkSecretsProperty)
 		}
 		props[name] = value
 	}

@@ -137,6 +137,9 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.Profile.HeapMiB())
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
 	spec.SparkProperties, spec.Files, spec.Artifacts = props, r.Files, r.Artifacts
+	if r.own != nil {
+		MarkDefaultSecrets(&spec, r.own)
+	}
 	spec.Python = model.PythonOf(r.Properties)
 	if spec.Python != nil {
 		spec.Require[model.CapabilityPython] = model.CapabilityValue
@@ -297,16 +300,25 @@ func (r Request) readSecrets(spec *model.JobSpec) (err error) {
 // reference is what Spark's ConfigReader expands. A driver's properties are also system properties.
 var reference = regexp.MustCompile(`\$\{(?:\w+:)?(\S+?)\}`)
 
-// referencedSecret returns a target of secrets that the property key refers to, even through other properties, or "".
-func (r Request) referencedSecret(key string, secrets map[string]string) string {
+// references returns the variables and properties that some properties refer to, even through other properties.
+func (r Request) references(keys ...string) map[string]bool {
 	seen := map[string]bool{}
-	for keys := []string{key}; len(keys) > 0; keys = keys[1:] {
+	for ; len(keys) > 0; keys = keys[1:] {
 		for _, m := range reference.FindAllStringSubmatch(r.Properties[keys[0]], -1) {
-			if name := m[1]; secrets[name] != "" {
-				return name
-			} else if !seen[name] {
+			if name := m[1]; !seen[name] {
 				keys, seen[name] = append(keys, name), true
 			}
+		}
+	}
+	return seen
+}
+
+// referencedSecret returns a target of secrets among the references of the property key, or "".
+func (r Request) referencedSecret(key string, secrets map[string]string) string {
+	referenced := r.references(key)
+	for _, target := range slices.Sorted(maps.Keys(secrets)) {
+		if referenced[target] {
+			return target
 		}
 	}
 	return ""

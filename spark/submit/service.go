@@ -86,7 +86,7 @@ func (s Service) Submit(
 	ctx context.Context, token model.Secret, sender string, r Request,
 ) (id, message string, err error) {
 	sent, workers := r, s.Workers()
-	var size string
+	var size, lacksSecrets string
 	r.Properties = maps.Clone(r.Properties)
 	RemoveCopiedDefaults(r.Properties)
 	// spark-submit always sends this list, so an empty one does not mean that the user has cleared it.
@@ -107,7 +107,7 @@ func (s Service) Submit(
 			return err
 		}
 		resp, err := c.SubmitJobWithID(ctx, requestID, spec)
-		id, size = string(resp.Job), resp.Sizing
+		id, size, lacksSecrets = string(resp.Job), resp.Sizing, resp.Warning
 		if s.Secured && resp.Key != "" {
 			id = model.SubmissionID(resp.Job, resp.Key).Reveal()
 		}
@@ -120,7 +120,7 @@ func (s Service) Submit(
 	if size != "" {
 		message += " (" + size + ")"
 	}
-	for _, warning := range []string{otherSpark, r.Warning()} {
+	for _, warning := range []string{otherSpark, r.Warning(), lacksSecrets} {
 		if warning != "" {
 			message += " (warning: " + warning + ")"
 		}

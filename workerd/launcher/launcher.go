@@ -92,10 +92,12 @@ func (c command) preamble(lr *wire.LaunchRequest) string {
 	}
 	lines := []string{header(c.argv, shown...)}
 	for _, w := range c.warnings {
-		lines = append(lines, "WARNING: Hearth: "+jobfile.SanitizeLine(w)+"\n")
+		lines = append(lines, warningLine(w))
 	}
 	return strings.Join(lines, "")
 }
+
+func warningLine(text string) string { return "WARNING: Hearth: " + jobfile.SanitizeLine(text) + "\n" }
 
 func (l *Launcher) command(lr *wire.LaunchRequest, user *account.Account, dir string) (command, error) {
 	if lr.Spec.UsesSpark() {

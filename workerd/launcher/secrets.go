@@ -23,7 +23,7 @@ import (
 )
 
 // PlaceSecrets writes the secret files of lr, and adds its secret variables to req. values holds the secrets
-// by name. It must follow CreateTemp.
+// by name, and may lack optional ones, of which the process's stderr then warns. It must follow CreateTemp.
 func (l *Launcher) PlaceSecrets(
 	lr *wire.LaunchRequest, user *account.Account, values map[string]model.Secret, req *supervisor.StartRequest,
 ) error {
@@ -38,9 +38,14 @@ func (l *Launcher) PlaceSecrets(
 		files = append(files, model.File{Name: variable, Mode: 0o400, Data: data})
 		env[variable] = filepath.Join(dir, variable)
 	}
+	has := func(name string) bool { _, ok := values[name]; return ok }
+	if warning := lr.Spec.SkippedSecretsWarning(has); warning != "" {
+		req.Header += warningLine(warning)
+	}
 	for target, name := range lr.Spec.Secrets {
 		value := values[name].Reveal()
 		switch variable, isFile := strings.CutPrefix(target, model.SecretFilePrefix); {
+		case !has(name):
 		case isFile:
 			addFile(variable, []byte(value))
 		case !utf8.ValidString(value) || strings.Contains(value, "\x00"):

@@ -263,8 +263,11 @@ func checkBuildExit(exit supervisor.Exit, allocatedMiB int64) error {
 func (p *preparation) indexSecrets() uv.Secrets {
 	secrets := uv.Secrets{}
 	for target, name := range p.Request.Spec.Secrets {
-		if strings.HasPrefix(target, "UV_") || strings.Contains(p.Request.Spec.Python.Requirements, "${"+target+"}") {
-			secrets[target] = p.Secrets[name]
+		forUV := strings.HasPrefix(target, "UV_") ||
+			strings.Contains(p.Request.Spec.Python.Requirements, "${"+target+"}")
+		value, sent := p.Secrets[name] // an optional one may be missing
+		if forUV && sent {
+			secrets[target] = value
 		}
 	}
 	return secrets

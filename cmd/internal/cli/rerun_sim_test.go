@@ -181,8 +181,7 @@ func TestSimDefaults_EachRunGetsTheCurrentOnes(t *testing.T) {
 		run("spark submit --detach --packages= -c spark.mine=own -e STAGE=prod file:/app.py", "packages=\n")
 
 		s.match("settings set spark.executorEnv.HEARTH_SECRETS=KEY=s3", 0)
-		s.match("schedule show nightly", 0, "hearth secret set s3")
-		s.match("spark submit --detach"+job, cmdutil.ExitUsage, "the cluster's defaults need the secret")
+		run("schedule run --detach nightly", "KEY=s3")
 		run("spark submit --detach --secret=" + job)
 	})
 }

@@ -3,6 +3,10 @@
 package cli
 
 import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )
 
@@ -53,7 +58,7 @@ func TestSimGroupSecrets_MembershipCountsAtEachLaunch(t *testing.T) {
 		ann.match(job+"--name nightly --schedule @yearly -- sleep 1", 0)
 		ann.want("schedule run --wait nightly", 0)
 
-		array := ann.printedID(job + "--detach --cores 4 --array 2 -- sleep 60") // one index at a time
+		array := ann.printedID(job + "--detach --cores 4 --completions 2 -- sleep 60") // one index at a time
 		time.Sleep(30 * time.Second)
 		x.want("group remove lake ann", 0)
 		const lacks = "neither ann nor a group of theirs has the secret db"
@@ -79,5 +84,59 @@ func TestSimGroupSecrets_MembershipCountsAtEachLaunch(t *testing.T) {
 		wantValue("own")
 		ann.match("secret delete db", 0, `\Adeleted secret db$`) // and no warning, because the group has one
 		x.want("secret delete --group lake db", 0, "schedule nightly needs db")
+	})
+}
+
+func TestSimDefaultSecrets_UserWhoLacksThemGetsAWarning(t *testing.T) {
+	runTeam(t, 1, func(t *testing.T, x team) {
+		x.startSecretsWorker()
+		ann, bob := x.invite("add ann --group lake"), x.invite("add bob")
+		x.setSecret("--group lake db", "shared", 0)
+		bob.setSecret("api", "own", 0)
+		const job, warning = " --secret API=api file:/app.py", "warning: Spark runs without these secrets from the cluster's defaults: db;"
+		bob.match("spark submit --name nightly --schedule @yearly"+job, 0)
+		x.want("settings set spark.executorEnv.HEARTH_SECRETS=DB=db,spark.lake.password=db spark.lake.user=${env:DB}", 0)
+
+		if v := runJSON[api.ScheduleView](bob, "schedule", "show", "nightly"); strings.Contains(strings.Join(v.Problems, ""), "secret") {
+			t.Errorf("the schedule has the problems %q, want none about secrets", v.Problems)
+		}
+		bob.match("schedule run --detach nightly", 0, warning)
+		bob.match("spark submit --name weekly --schedule @yearly"+job, 0, warning)
+		bob.match("kill --wait "+bob.match("spark submit --detach --name etl"+job, 0, warning), 0)
+		bob.match("rerun --detach etl", 0, warning)
+		bob.match("spark connect start", 0, warning)
+		bob.match("spark connect start --secret API=api", 0, warning)
+		for _, line := range []string{"spark submit --detach%s file:/app.py", "spark connect start%s"} {
+			for _, needs := range []string{" --secret DB=db", " -c spark.mine=${env:DB}", " -c spark.mine=${spark.lake.user}"} {
+				bob.match(fmt.Sprintf(line, needs), cmdutil.ExitUsage, "own settings need DB, but neither bob nor a group")
+			}
+		}
+		ann.match("spark submit --name nightly --schedule @yearly file:/app.py", 0)
+		ann.match("spark submit --detach --secret DB=db file:/app.py", 0)
+		x.match("secret delete --group lake db", 0, `\Adeleted secret db of group lake$`) // the schedules will still run
+	})
+}
+
+func TestSimSettings_ReadPropertiesFile(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		s, file := startSparkMaster(t, c), filepath.Join(t.TempDir(), "lake.conf")
+		set := func(text, args string, code int, patterns ...string) {
+			t.Helper()
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s.match("settings set --properties-file "+file+args, code, patterns...)
+		}
+		s.match("settings set spark.kept=1 spark.removed=1", 0)
+		set("# comment\nspark.list a,\\\n  b\nspark.over=file\nspark.removed\nuser_cores 7\n", " spark.over=argument", 0)
+		set("spark.list c\nspark.lake.password hunter2", "", cmdutil.ExitUsage, "spark.lake.password.* seems to hold a password", "secret set --group")
+		set("spark.list c\nsprak.typo 1", "", cmdutil.ExitUsage, "sprak.typo")
+		set("# nothing", "", cmdutil.ExitUsage, "lake.conf: it has no settings")
+		s.match("settings set --properties-file "+file+".missing", cmdutil.ExitUsage, "no such file")
+		s.match("settings set", cmdutil.ExitUsage, "NAME=VALUE")
+		got := runJSON[operator.SettingsView](s, "settings", "get")
+		if want := map[string]string{"spark.kept": "1", "spark.list": "a,b", "spark.over": "argument"}; !maps.Equal(got.SparkDefaults, want) || got.UserCores != 7 {
+			t.Errorf("got %v and %d cores, want %v and 7", got.SparkDefaults, got.UserCores, want)
+		}
 	})
 }

@@ -77,7 +77,9 @@ type SubmitJobResponse struct {
 	// The secret suffix of a driver's Spark submission ID. Only a master's Spark gateway receives it.
 	Key string `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	// What the leader has chosen for the executors of a Spark driver, in one line. May be empty.
-	Sizing        string `protobuf:"bytes,6,opt,name=sizing,proto3" json:"sizing,omitempty"`
+	Sizing string `protobuf:"bytes,6,opt,name=sizing,proto3" json:"sizing,omitempty"`
+	// Names the secrets from the cluster's defaults that the owner lacks. May be empty.
+	Warning       string `protobuf:"bytes,7,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -150,6 +152,13 @@ func (x *SubmitJobResponse) GetKey() string {
 func (x *SubmitJobResponse) GetSizing() string {
 	if x != nil {
 		return x.Sizing
+	}
+	return ""
+}
+
+func (x *SubmitJobResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
 	}
 	return ""
 }
@@ -4238,7 +4247,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"B\n" +
 	"\x10SubmitJobRequest\x12.\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x04spec\"\x9c\x01\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\x04spec\"\xb6\x01\n" +
 	"\x11SubmitJobResponse\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
@@ -4246,7 +4255,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vleader_addr\x18\x04 \x01(\tR\n" +
 	"leaderAddr\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\tR\x03key\x12\x16\n" +
-	"\x06sizing\x18\x06 \x01(\tR\x06sizing\"\x85\x01\n" +
+	"\x06sizing\x18\x06 \x01(\tR\x06sizing\x12\x18\n" +
+	"\awarning\x18\a \x01(\tR\awarning\"\x85\x01\n" +
 	"\x10FinishAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +

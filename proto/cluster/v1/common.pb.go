@@ -715,14 +715,15 @@ type ProcessSpec struct {
 	MaxFailures     int64                  `protobuf:"varint,12,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
 	Python          *Python                `protobuf:"bytes,13,opt,name=python,proto3" json:"python,omitempty"`
 	// Names of the owner's secrets, by target: VARIABLE, file:VARIABLE or a Spark property.
-	Secrets       map[string]string `protobuf:"bytes,17,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Replace       bool              `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
-	Notify        string            `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
-	ScheduledTime string            `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
-	RetryDelayMs  int64             `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
-	TimeZone      string            `protobuf:"bytes,24,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Secrets         map[string]string `protobuf:"bytes,17,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Replace         bool              `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`
+	Notify          string            `protobuf:"bytes,21,opt,name=notify,proto3" json:"notify,omitempty"` // name of a webhook
+	ScheduledTime   string            `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	RetryDelayMs    int64             `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
+	TimeZone        string            `protobuf:"bytes,24,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	OptionalSecrets []string          `protobuf:"bytes,25,rep,name=optional_secrets,json=optionalSecrets,proto3" json:"optional_secrets,omitempty"` // targets that a process can start without
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ProcessSpec) Reset() {
@@ -872,6 +873,13 @@ func (x *ProcessSpec) GetTimeZone() string {
 		return x.TimeZone
 	}
 	return ""
+}
+
+func (x *ProcessSpec) GetOptionalSecrets() []string {
+	if x != nil {
+		return x.OptionalSecrets
+	}
+	return nil
 }
 
 // A virtual environment. model.Python documents the fields.
@@ -1999,7 +2007,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xda\a\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x85\b\n" +
 	"\vProcessSpec\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x129\n" +
@@ -2019,7 +2027,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
 	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
 	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x12\x1b\n" +
-	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\x1a:\n" +
+	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\x12)\n" +
+	"\x10optional_secrets\x18\x19 \x03(\tR\x0foptionalSecrets\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +

@@ -89,6 +89,7 @@ type SetScheduleResponse struct {
 	Updated       bool                   `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
 	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	ActiveRuns    []string               `protobuf:"bytes,10,rep,name=active_runs,json=activeRuns,proto3" json:"active_runs,omitempty"`
+	Warning       string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -149,6 +150,13 @@ func (x *SetScheduleResponse) GetActiveRuns() []string {
 		return x.ActiveRuns
 	}
 	return nil
+}
+
+func (x *SetScheduleResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type ScheduleRef struct {
@@ -713,6 +721,7 @@ type RunResponse struct {
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Sizing        string                 `protobuf:"bytes,3,opt,name=sizing,proto3" json:"sizing,omitempty"`
+	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +773,13 @@ func (x *RunResponse) GetIndex() uint64 {
 func (x *RunResponse) GetSizing() string {
 	if x != nil {
 		return x.Sizing
+	}
+	return ""
+}
+
+func (x *RunResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
 	}
 	return ""
 }
@@ -1063,14 +1079,15 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"submission\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
-	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\"\xa3\x01\n" +
+	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\"\xbd\x01\n" +
 	"\x13SetScheduleResponse\x12;\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1f.hearth.cluster.v1.ScheduleViewR\bschedule\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\bR\aupdated\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1f\n" +
 	"\vactive_runs\x18\n" +
 	" \x03(\tR\n" +
-	"activeRuns\"5\n" +
+	"activeRuns\x12\x18\n" +
+	"\awarning\x18\v \x01(\tR\awarning\"5\n" +
 	"\vScheduleRef\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"k\n" +
@@ -1121,11 +1138,12 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	" \x01(\x03R\telapsedMs\x12\x14\n" +
 	"\x05extra\x18\v \x01(\bR\x05extra\"\x1e\n" +
 	"\fRerunRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"K\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"e\n" +
 	"\vRunResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06sizing\x18\x03 \x01(\tR\x06sizing\"a\n" +
+	"\x06sizing\x18\x03 \x01(\tR\x06sizing\x12\x18\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\"a\n" +
 	"\x11SubmissionRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12:\n" +
 	"\bschedule\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ScheduleRefR\bschedule\"9\n" +

@@ -1654,6 +1654,7 @@ type ProcessSpec struct {
 	ScheduledTime   string                 `protobuf:"bytes,22,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	RetryDelayMs    int64                  `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
 	TimeZone        string                 `protobuf:"bytes,24,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	OptionalSecrets []string               `protobuf:"bytes,25,rep,name=optional_secrets,json=optionalSecrets,proto3" json:"optional_secrets,omitempty"` // targets that a process can start without; sorted
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1805,6 +1806,13 @@ func (x *ProcessSpec) GetTimeZone() string {
 		return x.TimeZone
 	}
 	return ""
+}
+
+func (x *ProcessSpec) GetOptionalSecrets() []string {
+	if x != nil {
+		return x.OptionalSecrets
+	}
+	return nil
 }
 
 // A virtual environment. model.Python documents the fields.
@@ -6422,7 +6430,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xdd\x05\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x88\x06\n" +
 	"\vProcessSpec\x12:\n" +
 	"\acommand\x18\x01 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
 	"\x05files\x18\x02 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
@@ -6442,7 +6450,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06notify\x18\x15 \x01(\tR\x06notify\x12%\n" +
 	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
 	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x12\x1b\n" +
-	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\"`\n" +
+	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\x12)\n" +
+	"\x10optional_secrets\x18\x19 \x03(\tR\x0foptionalSecrets\"`\n" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +

@@ -62,7 +62,7 @@ func (f *workFlags) startStored(
 	}
 	return f.startAndWait(cmd, s, func(ctx context.Context, c *cmdutil.Session) (string, error) {
 		resp, err := start(ctx, c)
-		printSizing(cmd, resp.Sizing)
+		printLeadersNotes(cmd, resp.Sizing, resp.Warning)
 		return string(resp.ID), err
 	})
 }

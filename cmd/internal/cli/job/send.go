@@ -36,7 +36,7 @@ func (f *workFlags) send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 		}
 		job.Named = f.recurring.named
 		resp, err := c.SubmitJob(ctx, job)
-		printSizing(cmd, resp.Sizing)
+		printLeadersNotes(cmd, resp.Sizing, resp.Warning)
 		id := string(resp.Job)
 		if err == nil && job.Replace {
 			if replaced := printReplaced(ctx, c, s.Err, id); len(replaced) > 0 {
@@ -109,6 +109,7 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	for _, warning := range append(perishable(job, f.env), warnings...) {
 		warnf(cmd, "%s", safetext.Line(warning))
 	}
+	printLeadersNotes(cmd, "", resp.Warning)
 	printScheduled(safetext.NewWriter(s.Err), v)
 	if v.Updated {
 		printChanges(s.Err, before, scheduleSettings(ctx, c, v.Name))

@@ -347,9 +347,12 @@ func (f *sparkFlags) sparkSpec(
 	return req.WithShuffleService(workers).Spec(sparkMasters(cluster))
 }
 
-// printSizing says what was chosen for Spark executors, if anything.
-func printSizing(cmd *cobra.Command, summary string) {
-	if summary != "" {
-		cmd.PrintErrf("hearth: %s\n", summary)
+// printLeadersNotes says what the leader has chosen for Spark executors, and what it warns of. Both may be empty.
+func printLeadersNotes(cmd *cobra.Command, sizing, warning string) {
+	if sizing != "" {
+		cmd.PrintErrf("hearth: %s\n", sizing)
+	}
+	if warning != "" {
+		warnf(cmd, "%s", warning)
 	}
 }

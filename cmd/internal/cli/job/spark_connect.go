@@ -215,7 +215,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		if err != nil {
 			return nil, nil, err
 		}
-		printSizing(cmd, resp.Sizing)
+		printLeadersNotes(cmd, resp.Sizing, resp.Warning)
 		if !req.IgnoreSaved && len(req.Properties) > 0 {
 			cmd.PrintErrln("hearth: saved for sc:// URLs; hearth_spark.connect() uses only its own arguments")
 		}

@@ -86,7 +86,7 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		if err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
 		}
-		printSizing(cmd, size)
+		printLeadersNotes(cmd, size, "")
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
 	}
 	return pythonCommand(s, cmd, &python, call)

@@ -160,9 +160,10 @@ func secretsTable(w io.Writer, secrets []api.SecretView) error {
 
 func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "delete NAME",
-		Short:   "Delete a secret",
-		Long:    "Delete a secret. Running processes keep its value, and new ones fail to start.",
+		Use:   "delete NAME",
+		Short: "Delete a secret",
+		Long: `Delete a secret. Running processes keep its value. New ones fail to start,
+unless only the cluster's Spark defaults name the secret.`,
 		Example: "  hearth secret delete shop-db",
 		Args:    takes(1, "one name"),
 	}
@@ -211,7 +212,7 @@ func warnOfDependents(ctx context.Context, c *cmdutil.Session, w io.Writer, befo
 		if err != nil { // it has just ended, or has no submission of its own
 			return
 		}
-		needed := slices.Collect(maps.Values(submitted.Secrets))
+		needed := slices.Collect(maps.Values(submitted.RequiredSecrets()))
 		for _, name := range lost {
 			if slices.Contains(needed, name) {
 				_, _ = fmt.Fprintf(w, "hearth: warning: %s needs %s, and %s until `hearth secret set %[2]s`\n",
