@@ -34,7 +34,8 @@ func (c *Client) DeleteSecrets(ctx context.Context, req api.DeleteSecretsRequest
 		})
 }
 
-// Secrets lists the secrets of the caller and the caller's groups, or all for an operator. No call returns their values.
+// Secrets lists the secrets of the caller and the caller's groups, or all for an operator.
+// No call returns their values.
 func (c *Client) Secrets(ctx context.Context) ([]api.SecretView, error) {
 	var page api.Page
 	fn := func(ctx context.Context, m rpc.MasterClient) (api.SecretsResponse, error) {

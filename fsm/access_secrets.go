@@ -212,7 +212,8 @@ func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) (Result, bool
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		name := secrets[target]
 		if _, err := findSecret(t.secrets.get, t.meta.settings, key.Owner, key.Verified, name); err != nil {
-			return reject(model.RejectInvalid, "secret for %s: %v", target, explainNoSecret(err, key.Owner, name)), false
+			err = explainNoSecret(err, key.Owner, name)
+			return reject(model.RejectInvalid, "secret for %s: %v", target, err), false
 		}
 	}
 	return Result{}, true

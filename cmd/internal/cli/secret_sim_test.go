@@ -45,7 +45,7 @@ func TestSimGroupSecrets_MembershipCountsAtEachLaunch(t *testing.T) {
 		x.setSecret("--group lak db", "shared", cmdutil.ExitUsage, "there is no group lak")
 		x.setSecret("--group lake db", "shared", 0, "set secret db of group lake")
 		ann.want("secret delete --group lake db", cmdutil.ExitRejected, "only an operator")
-		ann.match("secret list", 0, `^db - lake `)
+		ann.match("secret list", 0, `^db group lake `)
 		if v := runJSON[operator.SecretsView](bob, "secret", "list", "--group", "lake"); len(v.Secrets) > 0 {
 			t.Errorf("bob sees %+v, want no secrets", v.Secrets)
 		}
@@ -135,7 +135,8 @@ func TestSimSettings_ReadPropertiesFile(t *testing.T) {
 		s.match("settings set --properties-file "+file+".missing", cmdutil.ExitUsage, "no such file")
 		s.match("settings set", cmdutil.ExitUsage, "NAME=VALUE")
 		got := runJSON[operator.SettingsView](s, "settings", "get")
-		if want := map[string]string{"spark.kept": "1", "spark.list": "a,b", "spark.over": "argument"}; !maps.Equal(got.SparkDefaults, want) || got.UserCores != 7 {
+		want := map[string]string{"spark.kept": "1", "spark.list": "a,b", "spark.over": "argument"}
+		if !maps.Equal(got.SparkDefaults, want) || got.UserCores != 7 {
 			t.Errorf("got %v and %d cores, want %v and 7", got.SparkDefaults, got.UserCores, want)
 		}
 	})

@@ -150,10 +150,11 @@ func newSecretList(s cmdutil.Streams) *cobra.Command {
 }
 
 func secretsTable(w io.Writer, secrets []api.SecretView) error {
-	t := cmdutil.NewTable(w, "NAME", "USER", "GROUP", "UPDATED", "ENCRYPTION KEY ID").
+	t := cmdutil.NewTable(w, "NAME", "OWNER", "UPDATED", "ENCRYPTION KEY ID").
 		WideOnly("ENCRYPTION KEY ID").Spare("UPDATED")
 	for _, secret := range secrets {
-		t.Row(secret.Name, secret.User, secret.Group, cmdutil.Time(secret.UpdatedAt), secret.KeyID)
+		owner := cmp.Or(secret.User, model.GroupOwner(secret.Group))
+		t.Row(secret.Name, owner, cmdutil.Time(secret.UpdatedAt), secret.KeyID)
 	}
 	return t.Flush()
 }

@@ -129,7 +129,7 @@ func TestSecrets_ShowTheKeyOnlyWhenWide(t *testing.T) {
 	table := func(w io.Writer) error {
 		return secretsTable(w, []api.SecretView{{Name: "db", User: "ann", KeyID: "0123abcd"}})
 	}
-	wantWords(t, render(t, cmdutil.FormatTable, table), "NAME USER UPDATED db")
+	wantWords(t, render(t, cmdutil.FormatTable, table), "NAME OWNER UPDATED db")
 	wantWords(t, render(t, cmdutil.FormatWide, table), "ENCRYPTION KEY ID db ann - 0123abcd")
 }
 
