@@ -194,11 +194,17 @@ public class HearthSessions implements SparkPlugin {
       return null;
     }
 
-    /** Spark downloads each archive to a new temporary directory. _session.py names the file. */
+    /**
+     * Spark downloads each archive to a new temporary directory. _session.py names the file. The
+     * server also has a copy for each clone, which Spark deletes only after a garbage collection.
+     */
     void deleteDownloads(String session) {
       for (File dir : new File(System.getProperty("java.io.tmpdir")).listFiles()) {
         if (new File(dir, "project-" + session + ".zip").delete()) {
           dir.delete();
+        }
+        if (dir.getName().startsWith("artifacts-")) {
+          FileUtils.deleteQuietly(new File(dir, session + "/archives"));
         }
       }
     }

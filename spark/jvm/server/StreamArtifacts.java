@@ -10,6 +10,10 @@ import scala.runtime.BoxedUnit;
  * <p>This check rule sets that variable, because it runs in the stream's thread just before.
  */
 class StreamArtifacts extends AbstractFunction1 {
+  private static final String CLONING_FOREACH_BATCH =
+      "org/apache/spark/sql/connect/planner/"
+          + "StreamingForeachBatchHelper$ForeachBatchSessionManager.class";
+
   private final SparkSession session;
 
   StreamArtifacts(SparkSession session) {
@@ -35,14 +39,32 @@ class StreamArtifacts extends AbstractFunction1 {
       Class sets = Class.forName("org.apache.spark.JobArtifactSet$");
       Field current = sets.getDeclaredField("currentClientSessionState");
       current.setAccessible(true);
-      Object manager = ((org.apache.spark.sql.classic.SparkSession) session).artifactManager();
-      Object state =
-          manager.getClass().getMethod("state", new Class[0]).invoke(manager, new Object[0]);
+      Object manager =
+          ((org.apache.spark.sql.classic.SparkSession) sessionOfTasks()).artifactManager();
       ((ThreadLocal) current.get(sets.getField("MODULE$").get(null)))
-          .set(scala.Option.apply(state));
+          .set(scala.Option.apply(call(manager, "state")));
     } catch (ReflectiveOperationException e) { // most streams import nothing from a project
       System.err.println("With this Spark release, a stream's UDFs lack the project: " + e);
     }
     return BoxedUnit.UNIT;
+  }
+
+  /**
+   * Returns the session whose files the tasks of this thread's stream get. That is the stream's own
+   * clone, except in older releases, which run a Python foreachBatch in the original session.
+   */
+  private Object sessionOfTasks() throws ReflectiveOperationException {
+    if (SparkSession.class.getClassLoader().getResource(CLONING_FOREACH_BATCH) != null) {
+      return session;
+    }
+    Field outer = Thread.currentThread().getClass().getDeclaredField("$outer");
+    outer.setAccessible(true);
+    Object stream = outer.get(Thread.currentThread());
+    boolean foreachBatch = call(stream, "sink").getClass().getName().endsWith(".ForeachBatchSink");
+    return foreachBatch ? call(stream, "sparkSession") : (Object) session;
+  }
+
+  private static Object call(Object object, String method) throws ReflectiveOperationException {
+    return object.getClass().getMethod(method, new Class[0]).invoke(object, new Object[0]);
   }
 }
