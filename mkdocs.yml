@@ -71,7 +71,6 @@ nav:
       - Tables and data:
           - Files on S3: users/integrations/s3.md
           - Delta Lake: users/integrations/delta-lake.md
-          - Iceberg on S3: users/integrations/iceberg.md
           - Hive and HDFS: users/integrations/hive.md
           - Kafka: users/integrations/kafka.md
       - Tools:
@@ -94,6 +93,7 @@ nav:
           - Users and roles: operators/users.md
           - Queues and limits: operators/sharing.md
           - Spark: operators/spark.md
+          - Shared Iceberg tables: operators/iceberg.md
           - Python: operators/python.md
           - Log archive: operators/log-archive.md
           - Network: operators/network.md

@@ -149,7 +149,8 @@ class Session:
             _warned_of_catalog = True
             log.warning(
                 "Spark's default catalog forgets the table %s when your Spark Connect server stops, and jobs cannot "
-                "see it. For lasting tables, see https://hearthd.github.io/hearth/users/notebooks/#save-tables",
+                "see it. For lasting tables, ask your operator to follow "
+                "https://hearthd.github.io/hearth/operators/iceberg/",
                 table,
             )
         return result

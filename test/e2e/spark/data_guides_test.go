@@ -72,13 +72,20 @@ func (r *rig) page(path string) *guide { return &guide{rig: r, page: e2e.RepoPat
 // answer runs each line of a script with the next value on its standard input.
 func (g *guide) answer(t *testing.T, script string, values ...string) {
 	t.Helper()
+	g.run(t, answered(t, script, values...)).Succeed(t)
+}
+
+// answered returns a script whose lines each get the next value on their standard input.
+func answered(t *testing.T, script string, values ...string) string {
+	t.Helper()
 	lines := strings.Split(strings.TrimSpace(script), "\n")
 	if len(lines) != len(values) {
 		t.Fatalf("got %d commands, want %d: %s", len(lines), len(values), script)
 	}
 	for i, line := range lines {
-		g.run(t, "echo "+values[i]+" | "+line).Succeed(t)
+		lines[i] = "echo " + values[i] + " | " + line
 	}
+	return strings.Join(lines, "\n")
 }
 
 // wantOutput runs a script that must succeed and print a match of pattern.
@@ -89,20 +96,40 @@ func (g *guide) wantOutput(t *testing.T, script, pattern string) {
 	}
 }
 
+// bobsReport reads Ann's table with a package and a secret of its own.
+const bobsReport = `import os
+from pyspark.sql import SparkSession
+spark = SparkSession.builder.config("spark.ui.enabled", "false").getOrCreate()
+total = spark.sql("SELECT sum(amount) FROM shop.orders").first()[0]
+print("total", total, "key", len(os.environ["API_KEY"]), spark._jvm.org.apache.commons.csv.CSVFormat.DEFAULT.getDelimiterString())`
+
+// unrelatedJob uses no table, but functions and views, for which Spark may open the default catalog.
+const unrelatedJob = `from pyspark.sql import SparkSession
+spark = SparkSession.builder.config("spark.ui.enabled", "false").getOrCreate()
+spark.range(0, 4, 1, 1).createOrReplaceTempView("numbers")
+spark.sql("SELECT sum(id) FROM numbers").write.format("noop").mode("append").save()
+print("sum", spark.sql("SELECT sum(id) FROM numbers").first()[0])`
+
 // The three guides build on each other, and share one Connect server and its executor.
 func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 	s, env := guideSpark(t, "4.1.4")[0], e2e.PythonEnv(t, "dbt")
 	r := newDataRig(t, s, "lake")
-	g := r.page("docs/users/integrations/iceberg.md")
-	g.answer(t, g.block(t, "Store the credentials", "sh"), dbPassword, s3KeyID, s3Key)
-	r.client.write(t, "/home/ann/lake.conf", g.block(t, "Describe the catalog", "properties"))
-	g.wantOutput(t, g.block(t, "Use it in a notebook", "sh"),
-		`^hearth: executors get .*\nhearth: saved for sc:// URLs.*\nstarting driver-\S+\n$`) // and no warning
+	g, asBob := r.page("docs/operators/iceberg.md"), &guide{rig: r, user: bob}
+	// Bob's schedule is older than the catalog.
+	r.client.write(t, "/home/bob/report.py", bobsReport)
+	asBob.run(t, `echo 12345 | hearth secret set api
+		hearth spark submit --name report --schedule @yearly --packages org.apache.commons:commons-csv:1.10.0 --secret API_KEY=api report.py`).Succeed(t)
+
+	g.asOperator(t, answered(t, g.block(t, "Store the credentials", "sh"), "", dbPassword, s3KeyID, s3Key))
+	r.client.write(t, "/home/admin/lake.conf", g.block(t, "Describe the catalog", "properties"))
+	g.asOperator(t, g.block(t, "Describe the catalog", "sh"))
+	g.wantOutput(t, "hearth spark connect start", `^hearth: executors get .*\nyour Spark Connect server is driver-\S+\n$`) // and no warning
 	r.startS3(t, "lake")
 	notebook := r.connectClientIn(t, filepath.Join(env, "bin/python"), ann, "")
-	notebook.Eval(t, g.block(t, "Use it in a notebook", "python"))
+	notebook.Eval(t, g.block(t, "Save a table", "python")+"None")
 	notebook.Want(t, `sorted(spark.table("shop.orders").collect())`, `[[1,"ada",30],[2,"bo",5],[3,"ada",12]]`)
 
+	total := 47
 	t.Run("JDBC", func(t *testing.T) {
 		g := r.page("docs/users/integrations/jdbc.md")
 		g.profile = "PATH=" + rigSparkHome(s) + "/bin:$PATH; export SPARK_HOME=" + rigSparkHome(s) + "\n"
@@ -115,19 +142,29 @@ func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 		g.run(t, g.block(t, "Create a project", "sh")+g.block(t, "Run", "sh")).Succeed(t)
 		// A merge keeps Ada's revenue. A rebuilt table would lose it.
 		notebook.Eval(t, `spark.sql("INSERT OVERWRITE shop.orders VALUES (4, 'bo', 25), (5, 'cy', 1)"); None`)
+		total = 26
 		g.run(t, "cd shop\n"+g.block(t, "Run", "sh")).Succeed(t)
 		notebook.Want(t, `sorted(spark.table("reports.top_customers").collect())`, `[["ada"],["bo"]]`)
 	})
-	t.Run("job", func(t *testing.T) {
-		// The driver reads the schema from PostgreSQL and S3. No worker fits its executor, which saves a JVM.
-		r.client.write(t, "/home/ann/report.py", `from pyspark.sql import SparkSession
-builder = SparkSession.builder.config("spark.executor.memory", "1t").config("spark.ui.enabled", "false")
-print(*builder.getOrCreate().table("shop.orders").columns)`)
-		g.wantOutput(t, g.block(t, "Use it in a job", "sh"), "id customer amount")
-	})
-	if found := r.exposed(t, dbNeedle, `\.secrets/files/`); found != "" {
-		t.Errorf("the password or the S3 key is in:\n%s", found)
+	wantNoLeak := func() {
+		t.Helper()
+		if found := r.exposed(t, dbNeedle, `\.secrets/files/`); found != "" {
+			t.Errorf("the password or the S3 key is in:\n%s", found)
+		}
 	}
+	wantNoLeak()
+	g.run(t, "hearth kill --wait $(hearth spark connect list -o json | jq -r '.servers[].job')").Succeed(t)
+	t.Run("schedule", func(t *testing.T) {
+		asBob.wantOutput(t, "hearth schedule run --follow report", fmt.Sprintf("total %d key 5 ,", total))
+	})
+	t.Run("leaver", func(t *testing.T) {
+		r.operate(t, "group", "remove", "lake", bob)
+		r.client.write(t, "/home/bob/unrelated.py", unrelatedJob)
+		const warning = "Spark runs without these secrets from the cluster's defaults: lake-db, lake-key-id, lake-key;"
+		asBob.wantOutput(t, "hearth spark submit --name unrelated --follow unrelated.py", "(?s)hearth: warning: "+warning+".*sum 6")
+		asBob.wantOutput(t, "hearth logs --stderr unrelated", "WARNING: Hearth: "+warning)
+	})
+	wantNoLeak()
 }
 
 func TestSparkTools_ExampleETL(t *testing.T) {
