@@ -125,9 +125,10 @@ rig-tools: e2e-tools # the rig's users cannot run a Python from root's home dire
 	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd setfacl,python3 passwd acl)
 	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
 
-# Oldest first. Most tests run only on the first and the last.
-SPARK_VERSIONS ?= 3.5.10 4.0.5 4.3.0
-# These get only a smoke test, on one worker and in this order.
+SPARK_NEWEST   := 4.3.0
+# Most tests run only on the first, which is the oldest, and on the last, which the documentation recommends.
+SPARK_VERSIONS ?= 3.5.10 4.0.5 $(SPARK_NEWEST) 4.1.4
+# These get a smoke test, on one worker and in this order. It needs 4.1 to show that Hearth tells it from 4.2.
 SPARK_SMOKE    ?= 3.4.4 4.2.1 4.1.4
 # make ci also compiles spark/jvm with this one.
 SPARK_OLDEST   := 3.4.4

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [[ $# != 1 || ! $1 =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]]; then
-	echo "usage: $0 VERSION, such as 4.3.0" >&2
+	echo "usage: $0 VERSION, such as 4.1.4" >&2
 	exit 2
 fi
 version=$1

@@ -1,5 +1,8 @@
 # Run make -C test/bench for a list of targets.
 
+# The release of the published results.
+SPARK_VERSION ?= $(SPARK_NEWEST)
+
 include ../../tools/common.mk
 
 ## The benchmarks of docs/concepts/performance.md. PAIRS=n sets the number of rounds.

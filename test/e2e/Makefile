@@ -80,8 +80,8 @@ spark: build spark-tools ## test with real Spark; deployments need root (SPARK_V
 
 # The install guide, a failover, Spark Connect and the code in spark/jvm.
 SPARK_SHORT := ^TestSpark(Deployment_Quickstart|Failover_DriversMasterKilled|Connect_RestartEndsSessions|Java_.*)$$
-# For the tests that need two releases. The guides of Iceberg and dbt use it too.
-SPARK_SECOND := $(lastword $(SPARK_SMOKE))
+# For the tests that need two releases, and those of the code that runs inside Spark.
+SPARK_SECOND := $(SPARK_NEWEST)
 
 one_release_test = HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
 	$(call gotest,-tags e2e$(comma)spark $(call timeout,2h) $(1) ./test/e2e/spark)

@@ -57,7 +57,7 @@ func (c *Config) FindSpark(ctx context.Context, env []string) (advice []string, 
 	switch {
 	case len(c.SparkHomes) == 0:
 		advice = append(advice, "Spark is not installed, so only other commands can run. "+
-			"Install it, and start hearth dev again:\n\n  pip install 'pyspark[connect]' 'pandas<3' uv")
+			"Install it, and start hearth dev again:\n\n  pip install 'pyspark[connect]==4.1.*' 'pandas<3' uv")
 	case lookPath("uv", c.Env) == "":
 		advice = append(advice, "--requirements needs uv. To use it, run pip install uv, and start hearth dev again.")
 	}

@@ -364,11 +364,12 @@ func TestSparkConnect_LaterQueryReportsMissingExecutor(t *testing.T) {
 
 // The worker restarts in place, so the old server keeps running.
 func TestSparkConnect_FollowsReplacedRelease(t *testing.T) {
-	installs := slices.Concat(smokeInstalls(t), sparkInstalls(t))
+	installs := allInstalls(t)
 	installs = slices.DeleteFunc(installs, func(s e2e.SparkInstall) bool { return strings.HasPrefix(s.Version, "3.") })
 	if len(installs) < 2 {
 		t.Skip("needs two releases of Spark 4")
 	}
+	slices.SortFunc(installs, byRelease)
 	old, next, link := installs[0], installs[len(installs)-1], filepath.Join(t.TempDir(), "spark")
 	countInMatrix(t, next.Version)
 	if err := os.Symlink(old.Home, link); err != nil {

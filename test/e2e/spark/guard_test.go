@@ -109,7 +109,7 @@ func probeDriverPort(t *testing.T) (port string, check func()) {
 // One properties file serves all releases. Each program uses its files on an executor, and runs a query: in Spark 4
 // that adds a directory to the file server, as starting spark-shell does.
 func TestSparkSecurity_DriverPortIsGuardedFromTheStart(t *testing.T) {
-	installs := slices.Concat(sparkInstalls(t), smokeInstalls(t))
+	installs := allInstalls(t)
 	c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, installs...)
 	requireSparkSecret(t, c)
 	token, dir := c.CreateToken(t, model.RoleSubmitter, ann), t.TempDir()

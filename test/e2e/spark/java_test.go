@@ -18,7 +18,7 @@ import (
 
 // forEveryRelease is forEachSpark, but includes the releases that otherwise get only a smoke test.
 func forEveryRelease(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
-	for _, s := range slices.Concat(sparkInstalls(t), smokeInstalls(t)) {
+	for _, s := range allInstalls(t) {
 		t.Run(s.Version, func(t *testing.T) {
 			countInMatrix(t, s.Version)
 			test(t, s)

@@ -14,6 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -24,7 +25,7 @@ const sparkVariable = "HEARTH_E2E_SPARK"
 type sparkTopic struct {
 	name       string
 	capability string
-	// everyVersion is false if only the oldest and the newest release are tested.
+	// everyVersion is false if only the first and the last release are tested: the oldest and the recommended one.
 	everyVersion bool
 }
 
@@ -69,6 +70,20 @@ func smokeInstalls(t testing.TB) []e2e.SparkInstall {
 	t.Helper()
 	return installsListedIn(t, smokeVariable)
 }
+
+// allInstalls returns each release of sparkInstalls and smokeInstalls once.
+func allInstalls(t testing.TB) []e2e.SparkInstall {
+	t.Helper()
+	all := sparkInstalls(t)
+	for _, s := range smokeInstalls(t) {
+		if !slices.ContainsFunc(all, func(other e2e.SparkInstall) bool { return other.Version == s.Version }) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+func byRelease(a, b e2e.SparkInstall) int { return release.Compare(a.Version, b.Version) }
 
 func installsListedIn(t testing.TB, variable string) []e2e.SparkInstall {
 	t.Helper()

@@ -70,7 +70,7 @@ func (r *rig) serve(t *testing.T, port int, script string) *e2e.LoggedProcess {
 
 func TestSparkTools_FilesOnS3(t *testing.T) {
 	const job = "Write and read Parquet"
-	g := newInstalledGuide(t, "s3", "4.3.0")
+	g := newInstalledGuide(t, "s3", "4.1.4")
 	g.mirrorMaven(t)
 	g.startS3(t, "lake")
 	g.answer(t, g.block(t, "Store your credentials", "sh"), s3KeyID, s3Key)
@@ -114,7 +114,7 @@ kafka-console-consumer.sh() { %[1]s org.apache.kafka.tools.consumer.ConsoleConsu
 }
 
 func TestSparkTools_Kafka(t *testing.T) {
-	g := newInstalledGuide(t, "kafka", "4.3.0")
+	g := newInstalledGuide(t, "kafka", "4.1.4")
 	g.mirrorMaven(t)
 	g.startKafka(t)
 	g.run(t, g.block(t, "Send some test messages", "sh")).Succeed(t)

@@ -3,6 +3,7 @@
 package spark
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,8 +17,7 @@ import (
 // The executors refuse, so it does not matter how the driver was started. The session's setting is also how a user
 // of Spark Connect opts in.
 func TestSparkSecurity_StreamingShuffleNeedsConsent(t *testing.T) {
-	installs := sparkInstalls(t)
-	s := installs[len(installs)-1]
+	s := slices.MaxFunc(allInstalls(t), byRelease)
 	countInMatrix(t, s.Version)
 	if release.Compare(s.Version, "4.3") < 0 {
 		t.Skip("needs Spark 4.3")

@@ -24,10 +24,11 @@ func linkPySpark(sparkHome string) string {
 	return "(cd ~/venv/lib/*/site-packages; ln -s " + sparkHome + " pyspark; echo pyspark/python/lib/py4j*.zip >py4j.pth)\n"
 }
 
-// matchClient is linkPySpark, unless the pinned pyspark-client in ~/venv is already the server's release.
+// matchClient is linkPySpark, unless the pinned pyspark-client in ~/venv is already of the server's series.
 // hearth_spark.connect refuses a client of another series.
 func matchClient(version, sparkHome string) string {
-	return `[ "$(~/venv/bin/python -c 'import pyspark; print(pyspark.__version__)')" = ` + version + " ] || " + linkPySpark(sparkHome)
+	series := version[:strings.LastIndex(version, ".")+1]
+	return `[[ "$(~/venv/bin/python -c 'import pyspark; print(pyspark.__version__)')" = ` + series + "* ]] || " + linkPySpark(sparkHome)
 }
 
 // withUV lets the workers build Python environments, and gives each job one executor.
