@@ -79,6 +79,18 @@ func (s Settings) findGroup(name string) (int, bool) {
 	return slices.BinarySearchFunc(s.Groups, name, func(g Group, name string) int { return cmp.Compare(g.Name, name) })
 }
 
+// HasGroup reports whether a group exists.
+func (s Settings) HasGroup(name string) bool {
+	_, ok := s.findGroup(name)
+	return ok
+}
+
+// InGroup reports whether user is a member of a group. The caller must have authenticated user.
+func (s Settings) InGroup(user, group string) bool {
+	i, ok := s.findGroup(group)
+	return ok && s.Groups[i].has(user)
+}
+
 // Granted reports whether a group of user has at least the given access to work. The caller must have
 // authenticated user.
 func (s Settings) Granted(user string, access Access, work Tenant) bool {
@@ -95,18 +107,6 @@ func (s Settings) Granted(user string, access Access, work Tenant) bool {
 		}
 		return allows(g.Users, work.User) || allows(g.Queues, work.Queue)
 	})
-}
-
-// HasGroup reports whether a group exists.
-func (s Settings) HasGroup(name string) bool {
-	_, ok := s.findGroup(name)
-	return ok
-}
-
-// InGroup reports whether user is a member of a group. The caller must have authenticated user.
-func (s Settings) InGroup(user, group string) bool {
-	i, ok := s.findGroup(group)
-	return ok && s.Groups[i].has(user)
 }
 
 // Lists reports whether q names the user, or one of the user's groups.
