@@ -27,7 +27,7 @@ func wantPrinted(t *testing.T, r e2e.Result, want string) {
 func TestDev_KeepsItsDataAndLeavesNoProcess(t *testing.T) {
 	u := e2e.NewDevUser(t, "PYSPARK_PYTHON=/bin/false")
 	dev := u.Start(t)
-	dev.AwaitLog(t, `pip install 'pyspark\[connect\]'`)
+	dev.AwaitLog(t, `pip install 'pyspark\[connect\]==4\.1\.\*'`)
 	wantPrinted(t, u.Run(t, "", "settings", "get", "policy"), "fair")
 	wantPrinted(t, u.Run(t, "", "login", "--show"), dev.AwaitLog(t, `Web UI: http://\w+\.localhost:\d+\n`)[0])
 	u.Run(t, "", "dev").WantCode(t, 2).WantStderr(t, "already running")
