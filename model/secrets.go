@@ -12,7 +12,7 @@ import (
 // Limits on stored secrets.
 const (
 	MaxSecretBytes     = 64 << 10  // one value
-	MaxUserSecretBytes = 512 << 10 // one user's encrypted values
+	MaxUserSecretBytes = 512 << 10 // the encrypted values of one user or group
 	MaxUserSecrets     = 128
 	MaxSecrets         = 16384
 	MaxSecretTargets   = 32 // in one spec
@@ -32,9 +32,9 @@ const (
 	EnvSecretProperties = "HEARTH_SECRET_PROPERTIES"
 )
 
-// StoredSecret is the replicated record of a user's secret, or of a webhook. It is immutable.
+// StoredSecret is the replicated record of a secret of a user or a group, or of a webhook. It is immutable.
 type StoredSecret struct {
-	Owner       string // a QualifiedName, or WebhookOwner
+	Owner       string // a QualifiedName, a GroupOwner or WebhookOwner
 	Name        string
 	KeyID       string // of the key that encrypted the value
 	Ciphertext  []byte
@@ -42,6 +42,21 @@ type StoredSecret struct {
 	CreateIndex uint64
 	// Inherited is set if the value comes from a backup of the cluster's predecessor.
 	Inherited bool
+}
+
+const groupOwnerPrefix = "group "
+
+// GroupOwner returns the owner of a group's secrets. It equals no QualifiedName: an authenticated name has no space,
+// and any other ends in a parenthesis, which no valid group has.
+func GroupOwner(group string) string { return groupOwnerPrefix + group }
+
+// Group returns the group that owns the secret, or "".
+func (s *StoredSecret) Group() string {
+	group, ok := strings.CutPrefix(s.Owner, groupOwnerPrefix)
+	if !ok || !groupName.MatchString(group) {
+		return ""
+	}
+	return group
 }
 
 var (
@@ -99,6 +114,33 @@ func FormatSecrets(secrets map[string]string) string {
 		entries = append(entries, target+"="+secrets[target])
 	}
 	return strings.Join(entries, ",")
+}
+
+// RequiredSecrets returns Secrets without OptionalSecrets. The caller must not modify the result.
+func (s *ProcessSpec) RequiredSecrets() map[string]string {
+	if len(s.OptionalSecrets) == 0 {
+		return s.Secrets
+	}
+	required := maps.Clone(s.Secrets)
+	for _, target := range s.OptionalSecrets {
+		delete(required, target)
+	}
+	return required
+}
+
+// SkippedSecretsWarning tells a user which OptionalSecrets a job lacks, or returns "" if has reports them all.
+func (s *ProcessSpec) SkippedSecretsWarning(has func(name string) bool) string {
+	var skipped []string
+	for _, target := range s.OptionalSecrets {
+		if name := s.Secrets[target]; !has(name) && !slices.Contains(skipped, name) {
+			skipped = append(skipped, name)
+		}
+	}
+	if len(skipped) == 0 {
+		return ""
+	}
+	return "Spark runs without these secrets from the cluster's defaults: " + strings.Join(skipped, ", ") +
+		"; to use them, you must be in exactly one group that has them, or store your own with `hearth secret set`"
 }
 
 func validateSecrets(secrets map[string]string, spark bool) (errs []error) {

@@ -1796,6 +1796,7 @@ func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
 		apiRunResponse.ID = model.JobID((*source).Id)
 		apiRunResponse.Index = (*source).Index
 		apiRunResponse.Sizing = (*source).Sizing
+		apiRunResponse.Warning = (*source).Warning
 	}
 	return apiRunResponse
 }
@@ -1805,6 +1806,7 @@ func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
 	clusterv1RunResponse.Id = modelJobIDToString(source.ID)
 	clusterv1RunResponse.Index = source.Index
 	clusterv1RunResponse.Sizing = source.Sizing
+	clusterv1RunResponse.Warning = source.Warning
 	return &clusterv1RunResponse
 }
 
@@ -1955,6 +1957,7 @@ func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetSchedul
 		apiSetScheduleResponse.Schedule = ScheduleViewFromProto((*source).Schedule)
 		apiSetScheduleResponse.Updated = (*source).Updated
 		apiSetScheduleResponse.Index = (*source).Index
+		apiSetScheduleResponse.Warning = (*source).Warning
 		if (*source).ActiveRuns != nil {
 			apiSetScheduleResponse.ActiveRuns = make([]model.JobID, len((*source).ActiveRuns))
 			for i := 0; i < len((*source).ActiveRuns); i++ {
@@ -1976,6 +1979,7 @@ func SetScheduleResponseToProto(source api.SetScheduleResponse) *v1.SetScheduleR
 			clusterv1SetScheduleResponse.ActiveRuns[i] = modelJobIDToString(source.ActiveRuns[i])
 		}
 	}
+	clusterv1SetScheduleResponse.Warning = source.Warning
 	return &clusterv1SetScheduleResponse
 }
 
@@ -2242,6 +2246,7 @@ func SubmitJobResponseFromProto(source *v1.SubmitJobResponse) api.SubmitJobRespo
 		apiSubmitJobResponse.Token = model.Secret((*source).Token)
 		apiSubmitJobResponse.Key = model.Secret((*source).Key)
 		apiSubmitJobResponse.Sizing = (*source).Sizing
+		apiSubmitJobResponse.Warning = (*source).Warning
 		apiSubmitJobResponse.Index = (*source).Index
 		apiSubmitJobResponse.LeaderAddr = (*source).LeaderAddr
 	}
@@ -2256,6 +2261,7 @@ func SubmitJobResponseToProto(source api.SubmitJobResponse) *v1.SubmitJobRespons
 	clusterv1SubmitJobResponse.LeaderAddr = source.LeaderAddr
 	clusterv1SubmitJobResponse.Key = encodeSecret(source.Key)
 	clusterv1SubmitJobResponse.Sizing = source.Sizing
+	clusterv1SubmitJobResponse.Warning = source.Warning
 	return &clusterv1SubmitJobResponse
 }
 
@@ -3012,6 +3018,7 @@ func apiSecretViewToPClusterv1SecretView(source api.SecretView) *v1.SecretView {
 	clusterv1SecretView.Name = source.Name
 	clusterv1SecretView.KeyId = source.KeyID
 	clusterv1SecretView.UpdatedAt = source.UpdatedAt
+	clusterv1SecretView.Group = source.Group
 	return &clusterv1SecretView
 }
 
@@ -3260,6 +3267,7 @@ func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.Proce
 	clusterv1ProcessSpec.ScheduledTime = source.ScheduledTime
 	clusterv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
 	clusterv1ProcessSpec.TimeZone = source.TimeZone
+	clusterv1ProcessSpec.OptionalSecrets = source.OptionalSecrets
 	return &clusterv1ProcessSpec
 }
 
@@ -3832,6 +3840,7 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 		modelProcessSpec.SparkProperties = (*source).SparkProperties
 		modelProcessSpec.Python = pClusterv1PythonToPModelPython((*source).Python)
 		modelProcessSpec.Secrets = (*source).Secrets
+		modelProcessSpec.OptionalSecrets = (*source).OptionalSecrets
 		modelProcessSpec.Require = (*source).Require
 		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
@@ -3925,6 +3934,7 @@ func pClusterv1SecretViewToApiSecretView(source *v1.SecretView) api.SecretView {
 	var apiSecretView api.SecretView
 	if source != nil {
 		apiSecretView.User = (*source).User
+		apiSecretView.Group = (*source).Group
 		apiSecretView.Name = (*source).Name
 		apiSecretView.KeyID = (*source).KeyId
 		apiSecretView.UpdatedAt = (*source).UpdatedAt
