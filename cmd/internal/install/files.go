@@ -115,9 +115,32 @@ func (in *installer) plan(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := in.load(role, in.planFile(role, string(role)+".hcl", text)); err != nil {
+		if err := in.planSettings(role, text); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// overrideFile has settings that replace or extend the generated ones. Configuration management owns this file, so
+// the installer only reads it.
+func overrideFile(role tlsconf.Role) string { return string(role) + ".override.hcl" }
+
+// planSettings plans and loads a daemon's configuration file, from the template's text and the override file.
+func (in *installer) planSettings(role tlsconf.Role, text string) error {
+	name, path := string(role)+".hcl", in.Layout.path(overrideFile(role))
+	extra, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return in.load(role, in.planFile(role, name, text))
+	} else if err != nil {
+		return err
+	}
+	text, err = overlay(text, path, extra)
+	if err != nil {
+		return err
+	}
+	if err := in.load(role, in.planFile(role, name, text)); err != nil {
+		return fmt.Errorf("with the settings of %s: %w", path, err)
 	}
 	return nil
 }

@@ -33,9 +33,11 @@ type Options struct {
 	SparkHomes []string
 	DryRun     bool // change nothing
 	NoStart    bool // only write the files
-	Layout     Layout
-	Env        []string
-	Out        io.Writer
+	// RestartMaster restarts a master that has an old binary or old settings, unless the quorum needs it.
+	RestartMaster bool
+	Layout        Layout
+	Env           []string
+	Out           io.Writer
 
 	lookup sparkconf.LookupFunc // replaced in tests
 }
@@ -72,6 +74,13 @@ type installer struct {
 // Run checks the host, writes its files and starts the daemons that are not running. It reports each step to
 // o.Out, and changes nothing if a check fails. If all masters are reachable, it waits until the host has joined.
 func Run(ctx context.Context, o Options) error {
+	if o.RestartMaster && o.NoStart {
+		return fmt.Errorf("%w: --restart-master cannot be combined with --no-start", model.ErrInvalid)
+	}
+	if o.RestartMaster && !o.Layout.systemd {
+		return fmt.Errorf("%w: --restart-master needs root and the package's systemd units: "+
+			"without them, restart the master by hand", model.ErrInvalid)
+	}
 	in := &installer{Options: o, daemonEnv: o.Env}
 	if in.lookup == nil {
 		in.lookup = net.DefaultResolver.LookupNetIP

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	ctyjson "github.com/zclconf/go-cty/cty/json"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // span is a range of bytes in a configuration file.
@@ -75,6 +78,28 @@ func (o outline) with(key, line string) string {
 		body = "\n" + body
 	}
 	return o.text[:s.start] + body + "\n  " + line + "\n" + o.text[s.end:]
+}
+
+// overlay returns text with each setting of extra, which is the content of the file at path.
+func overlay(text, path string, extra []byte) (string, error) {
+	file, problems := hclsyntax.ParseConfig(extra, path, hcl.InitialPos)
+	body, ok := file.Body.(*hclsyntax.Body)
+	if !ok || problems.HasErrors() {
+		return "", fmt.Errorf("%w: %w", model.ErrInvalid, problems)
+	}
+	seen := map[string]bool{}
+	for _, block := range body.Blocks { // an outline would drop these mistakes
+		if seen[block.Type] || len(block.Labels) > 0 || len(block.Body.Blocks) > 0 {
+			return "", fmt.Errorf("%w: %s: section %s must appear once, without a label or a nested section",
+				model.ErrInvalid, path, block.Type)
+		}
+		seen[block.Type] = true
+	}
+	o := newOutline(string(extra))
+	for _, key := range slices.Sorted(maps.Keys(o.settings)) {
+		text = newOutline(text).with(key, o.at(o.settings[key].span))
+	}
+	return text, nil
 }
 
 // override is a generated setting that the operator has changed or deleted.

@@ -114,10 +114,14 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 	return current
 }
 
-// needsRestart reports whether a running daemon lacks a setting that it needs. A member of the cluster learns the
+// needsRestart reports whether a running daemon has an old binary or old settings. A member of the cluster learns the
 // masters from gossip, so only a daemon that has yet to join needs a new list of them.
 func (in *installer) needsRestart(ctx context.Context, role tlsconf.Role, pid int) bool {
 	if role == tlsconf.RoleWorker && in.hasNewUV() {
+		return true
+	}
+	// The override file counts even if its settings are the same, because it may name files that have changed.
+	if runsOldBinary(pid) || in.newerThanDaemon(file{name: overrideFile(role), role: role}) {
 		return true
 	}
 	changed := func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) }
@@ -130,9 +134,7 @@ func (in *installer) needsRestart(ctx context.Context, role tlsconf.Role, pid in
 	if role == tlsconf.RoleWorker {
 		return in.joined(ctx, role) != nil
 	}
-	// Unlike /readyz, this file does not depend on a leader at this moment.
-	_, err := localcluster.ReadEndpoints(in.Layout.dataDir(role), localcluster.ReadyFile, pid)
-	return err != nil
+	return !in.hasJoined(pid)
 }
 
 // restartCost returns the end of a sentence that asks for a master's restart.
@@ -152,7 +154,7 @@ func command(ctx context.Context, argv ...string) (string, error) {
 	return text, err
 }
 
-// start starts a daemon unless it runs. It never restarts a master, which could cost the quorum.
+// start starts a daemon unless it runs. It restarts a master only on request, because that could cost the quorum.
 func (in *installer) start(ctx context.Context, role tlsconf.Role) error {
 	self, err := os.Executable()
 	if err != nil || in.NoStart {
@@ -170,16 +172,18 @@ func (in *installer) start(ctx context.Context, role tlsconf.Role) error {
 	case role == tlsconf.RoleWorker:
 		in.report("reload", topic, "its executors keep running")
 		if !in.DryRun {
-			_, err = command(ctx, append([]string{self, "worker", "restart"}, in.Layout.daemonFlags(role)...)...)
+			return in.reloadWorker(ctx, self)
 		}
+	case in.RestartMaster:
+		return in.restartMaster(ctx, self, e)
 	case in.Layout.systemd:
-		in.warn(topic, "has new settings: on one master at a time, run systemctl restart %s%s",
+		in.warn(topic, "has new settings or a new binary: on one master at a time, run systemctl restart %s%s",
 			unit(role), in.restartCost())
 	default:
-		in.warn(topic, "has new settings: on one master at a time, run kill %d and then hearth cluster install%s",
-			e.PID, in.restartCost())
+		in.warn(topic, "has new settings or a new binary: "+
+			"on one master at a time, run kill %d and then hearth cluster install%s", e.PID, in.restartCost())
 	}
-	return err
+	return nil
 }
 
 // launch starts a daemon and waits until it has opened its ports.

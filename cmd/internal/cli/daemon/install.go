@@ -22,7 +22,14 @@ systemd, the daemons run in the background until the next reboot.
 The command is safe to repeat. It never replaces another cluster's data or a value
 that you have edited, and stops no work. BUNDLE, --bind and --spark-home default
 to those of the previous run, so you can delete the bundle, which has private
-keys. If BUNDLE is -, it is read from standard input.`,
+keys. If BUNDLE is -, it is read from standard input.
+
+The settings in master.override.hcl and worker.override.hcl, if you create these
+files in the configuration directory, replace or extend the generated ones.
+
+A worker with an old binary or old settings is reloaded. A master is restarted
+only with --restart-master, which fails if the other masters would have no quorum.
+Use that flag on one host at a time.`,
 		Example: "  sudo hearth cluster install 10.0.0.1.bundle\n" +
 			"  ssh root@10.0.0.1 hearth cluster install - < prod/10.0.0.1.bundle",
 		Args: cobra.MaximumNArgs(1),
@@ -42,6 +49,8 @@ keys. If BUNDLE is -, it is read from standard input.`,
 	}
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the host and show the steps, but change nothing")
 	cmd.Flags().BoolVar(&o.NoStart, "no-start", false, "only write the files, so that you can edit them first")
+	cmd.Flags().BoolVar(&o.RestartMaster, "restart-master", false,
+		"restart a master that has an old binary or old settings, unless the quorum needs it")
 	cmd.Flags().StringVar(&o.Bind, "bind", "",
 		"address to listen on, such as 0.0.0.0 behind NAT (default: the bundle's)")
 	cmd.Flags().StringArrayVar(&o.SparkHomes, "spark-home", nil,
