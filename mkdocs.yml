@@ -89,7 +89,8 @@ nav:
           - Snakemake: users/integrations/snakemake.md
   - Operator guides:
       - Set up:
-          - Install: operators/install.md
+          - Install with Ansible: operators/ansible.md
+          - Install by hand: operators/install.md
           - Sizing: operators/sizing.md
           - Users and roles: operators/users.md
           - Queues and limits: operators/sharing.md
