@@ -263,6 +263,7 @@ func layers() map[string]Layer {
 		"test/bench/hearth-bench":    {7, "benchmark command"},
 		"test/support/duetest":       {top, "compares a schedule's runs with its processes"},
 		"test/e2e":                   {top, "harness of the tests on real processes"},
+		"test/e2e/ansible":           {top, "end-to-end tests of the Ansible playbook"},
 		"test/e2e/browser":           {top, "a headless browser for end-to-end tests"},
 		"test/e2e/chaos":             {top, "random faults on real processes"},
 		"test/e2e/cli":               {top, "end-to-end tests of the CLI and docs"},

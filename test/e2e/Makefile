@@ -9,6 +9,7 @@ upgrade: E2E = ./test/e2e/masters
 soak: E2E = ./test/e2e/system
 spark spark-compat: E2E = ./test/e2e/spark
 chaos: E2E = ./test/e2e/chaos
+ansible vm: E2E = ./test/e2e/ansible
 
 SECURE ?=
 all short long upgrade: export HEARTH_E2E_SECURE := $(SECURE)
@@ -59,8 +60,36 @@ $(VM)/root.ext4: vm/image.sh | vm-tools
 vm-tools:
 	@$(call need,qemu-system-x86_64 mmdebstrap mkfs.ext4 ar,qemu-system-x86 mmdebstrap e2fsprogs binutils)
 
+ANSIBLE      := $(CACHE)/ansible
+ANSIBLE_BIN  := $(CACHE)/tools/python/ansible/bin
+# The release that docs/operators/ansible.md adds.
+ANSIBLE_SECOND_SPARK := 4.3.0
+ANSIBLE_TEST  = HEARTH_E2E_ANSIBLE=$(ANSIBLE) $(E2E_TEST) -v -vet=off -exec $(ROOT)/tools/isolate.sh
+
+$(ANSIBLE)/root: ansible/image.sh
+	@$(call need,mmdebstrap,mmdebstrap)
+	test/e2e/ansible/image.sh $@
+
+.PHONY: ansible-tools ansible-inputs
+ansible-tools: venv-tools
+	@tools/install-python.sh ansible >/dev/null
+
+# The tests have no internet, so this downloads what the role pins. pip needs setuptools to install PySpark by hand.
+ansible-inputs: build ansible-tools netns-tools $(ANSIBLE)/root
+	@$(call need,ssh,openssh-client)
+	@$(ANSIBLE_BIN)/ansible-playbook -i localhost, -e dest=$(ANSIBLE)/downloads test/e2e/ansible/testdata/download.yml </dev/null | cat
+	@$(ANSIBLE_BIN)/pip download --quiet --dest $(ANSIBLE)/downloads setuptools==80.9.0
+	@$(MAKE) -C deploy package PACKAGES_FOR=$$($(GO) env GOARCH) WHEELS_FOR= PACKAGE_DIR=$(ANSIBLE)/dist >/dev/null
+
+ansible-lint: ansible-tools ## check the playbook and the role in deploy/ansible
+	cd deploy/ansible; PATH=$(ANSIBLE_BIN):$$PATH ANSIBLE_HOME=$(ANSIBLE)/home ansible-lint </dev/null 2>&1 | cat
+
+ansible: ansible-lint ansible-inputs ## run the playbook on hosts with systemd and sshd in namespaces; needs root
+	@tools/install-spark.sh $(ANSIBLE_SECOND_SPARK)
+	HEARTH_E2E_SPARK=$(ANSIBLE_SECOND_SPARK) $(ANSIBLE_TEST) $(call run,^TestAnsible_)
+
 # Every test installs the deb, so the VM gets it uncompressed: xz can take over a minute on an emulated CPU.
-vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
+vm: $(VM)/root.ext4 ansible-inputs ## test the deb and the playbook under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
 	@$(MAKE) -C deploy package PACKAGES_FOR=amd64 WHEELS_FOR= PACKAGE_DIR=$(VM)/dist >/dev/null
 	@mkdir -p $(VM)/payload && cp docs/operators/install.md docs/operators/uninstall.md $(VM)/payload
 	@cd $(VM)/dist; dpkg-deb --ctrl-tarfile *.deb >control.tar; dpkg-deb --fsys-tarfile *.deb >data.tar; \
@@ -68,6 +97,7 @@ vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1
 	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e/system && \
 		echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload $(if $(filter v1,$(CGROUP)),$(CGROUP_V1))
+	HEARTH_E2E_VM=$(VM) $(ANSIBLE_TEST) $(call run,^TestAnsibleVM_)
 
 .PHONY: spark-tools
 spark-tools: rig-tools java-tools
