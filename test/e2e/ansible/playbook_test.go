@@ -244,6 +244,7 @@ func (s *site) changeSettings(t *testing.T) {
 	s.keeps(t, masterPIDs, func() {
 		s.playFails(t, `--limit 10.0.0.2 -e '{hearth_master_config: "http { colour = 1 }"}'`, `master.override.hcl.*http.colour`)
 	})
+	s.playFails(t, `--limit 10.0.0.2 -e '{hearth_master_files: {secrets.key: x}}'`, "hearth_master_files has secrets.key")
 	s.setVars(t, "settings", guide(t, "Change the settings", "yaml", 0)+"  secret: changed\n")
 	s.changes(t, "on 2 'systemctl show -p MainPID hearth-master'", func() { s.play(t, "--limit 10.0.0.2") })
 }
@@ -349,17 +350,21 @@ func TestAnsibleVM_OneHost(t *testing.T) {
 	s := newSite(t)
 	s.bootVM(t, n)
 	s.writeInventory(t, []int{n}, nil)
+	// Java and Spark would take many minutes on an emulated CPU, and TestAnsible_ClusterLifecycle covers them.
+	s.setVars(t, "emulated", "hearth_spark_versions: []\nhearth_java_package: procps")
 	began := time.Now()
 	if out := s.play(t, ""); strings.Contains(out, "cannot enforce") {
 		t.Errorf("the worker has no cgroups:\n%s", tail(out))
 	}
 	t.Logf("the installation took %s", time.Since(began).Round(time.Second))
 	s.sh(t, "on 9 'systemctl is-enabled hearth-master && systemctl is-enabled hearth-worker'")
-	wantMatches(t, s.sh(t, guide(t, installHeading, "sh", 1)), salesResult)
+	wantMatches(t, s.sh(t, `hearth cluster login ~/prod
+		! hearth submit --private-dir --wait --enforce-memory --memory 32m -- dd if=/dev/zero of=/dev/null count=1 bs=64M`),
+		"memory limit of 32 MiB")
+	t.Log("the worker enforces limits")
+	wantNoChange(t, s.play(t, ""))
+	t.Log("the second run has changed nothing")
 
 	s.release(t, "90.0.0")
 	s.keeps(t, "on 9 'systemctl show -p MainPID hearth-master'", func() { s.playFails(t, "", "the quorum needs every master") })
-	s.sh(t, "on 9 'systemctl restart hearth-master'")
-	s.play(t, "")
-	wantNoChange(t, s.play(t, ""))
 }

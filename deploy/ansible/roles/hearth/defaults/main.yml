@@ -57,7 +57,8 @@ hearth_spark_versions: [4.1.4]
 hearth_master_config: ""
 hearth_worker_config: ""
 
-# The content of further files in /etc/hearth, by name. Only the master can read them.
+# The content of further files in /etc/hearth, by name. Only the master can read them. A file stays
+# on the hosts if you delete its entry.
 hearth_master_files: {}
 
 # The distribution's packages of Java and Python, and the Python with which Spark runs.

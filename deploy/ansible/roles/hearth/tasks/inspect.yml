@@ -107,6 +107,16 @@
       Choose from {{ _hearth_spark | join(', ') }}, or add its src and checksum to hearth_spark_archives.
   when: unknown | length > 0
 
+- name: Check the names of the master's files
+  vars:
+    reserved: "/|[.]hcl$|-tls$|^(installed[.]json|secrets[.]key|spark-secret)$"
+    invalid: "{{ hearth_master_files | select('search', reserved) | list }}"
+  ansible.builtin.fail:
+    msg: >-
+      hearth_master_files has {{ invalid | join(', ') }}, but a name must not have a slash, or replace one of
+      Hearth's own files. Choose another name, and put settings in hearth_master_config.
+  when: invalid | length > 0
+
 - name: Find the software that the host has
   ansible.builtin.shell: |
     for dir in /opt/spark-*/jars; do dirname "$dir"; done
