@@ -283,7 +283,8 @@ func (s *site) upgrade(t *testing.T) {
 func (s *site) loseMaster(t *testing.T) {
 	const survivors = `for n in 1 2; do on $n 'systemctl show -p MainPID hearth-master'; done`
 	// Only the master and sshd stop, because the job may run on this host.
-	s.sh(t, `on 3 'systemctl stop hearth-master; systemd-run -q sh -c "sleep 1; systemctl stop ssh; pkill sshd"'; sleep 3`)
+	s.sh(t, `on 3 'systemctl stop hearth-master; systemd-run -q sh -c "sleep 1; systemctl kill ssh"'`)
+	s.await(t, "on 3 true", "Connection refused")
 	s.keeps(t, survivors, func() {
 		s.playFails(t, "", `unreachable or have failed: 10.0.0.3\.`, `10.0.0.4 +: ok=\d\d+ +changed=0`)
 		s.release(t, "91.0.0")
