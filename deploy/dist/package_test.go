@@ -125,12 +125,12 @@ func TestRPM_InstallRunUpgradeRemove(t *testing.T) {
 // The playbook's own tests have only Debian hosts.
 func TestRPM_AnsibleScriptInstallsOnce(t *testing.T) {
 	m := newMachine(t)
-	m.put(t, built(t, "hearth-*."+kernelArch(runtime.GOARCH)+".rpm"), "/srv/hearth.rpm")
+	m.put(t, built(t, "hearth-*."+kernelArch(runtime.GOARCH)+".rpm"), "/hearth.rpm")
 	m.put(t, "../ansible/roles/hearth/files/install-package.sh", "/install.sh")
 	m.sh(t, "cat >/usr/sbin/rpm && chmod +x /usr/sbin/rpm", `[ "$1" != --upgrade ] || set -- "$@" --nodeps; exec /usr/bin/rpm "$@"`)
-	m.sh(t, "sh /install.sh /srv/hearth.rpm false true; test ! -e /usr/bin/hearth")
-	m.sh(t, "sh /install.sh /srv/hearth.rpm false false; hearth version")
-	wantLines(t, m.sh(t, "sh /install.sh /srv/hearth.rpm false false"), "hearth is current")
+	m.sh(t, "sh /install.sh /hearth.rpm false true; test ! -e /usr/bin/hearth")
+	m.sh(t, "sh /install.sh /hearth.rpm false false; hearth version")
+	wantLines(t, m.sh(t, "sh /install.sh /hearth.rpm false false"), "hearth is current")
 }
 
 // testLifeCycle installs the package, runs a job, upgrades the package and removes it.

@@ -37,5 +37,5 @@ if $current; then
 	echo "hearth is current"
 elif ! $dry_run; then
 	"$@"
-	find "$(dirname "$package")" -name 'hearth[_-]*' ! -path "$package" -delete
+	find "$(dirname "$package")" -maxdepth 1 -type f -name 'hearth[_-]*' ! -path "$package" -delete
 fi
