@@ -212,7 +212,10 @@ func removeCgroup(path string) string {
 func (s *site) bootVM(t *testing.T, n int) {
 	t.Helper()
 	root, vm := s.dir+"/vm", os.Getenv("HEARTH_E2E_VM")
-	e2e.RunTool(t, "", "cp", "-a", s.inputs+"/root", root)
+	e2e.RunTool(t, "", "cp", "-a", s.inputs+"/root/.", root)
+	// On an emulated CPU, apt takes minutes for this.
+	e2e.RunTool(t, "", "chroot", root, "env", "-i", "PATH=/usr/sbin:/usr/bin", "DEBIAN_FRONTEND=noninteractive",
+		"sh", "-ec", "apt-get update -qq; apt-get install -qq python3 procps")
 	s.personalize(t, root, n)
 	write(t, root+"/etc/systemd/system/ssh.service.d/network.conf",
 		fmt.Sprintf("[Service]\nExecStartPre=ip address replace %s%d/24 dev eth0\nExecStartPre=ip link set eth0 up\n", testNet, n))
