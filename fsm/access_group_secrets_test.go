@@ -85,3 +85,20 @@ func TestGroupSecrets_RestoreBringsBackNoLeaver(t *testing.T) {
 	other.install(other.v().Restored(backup, Rollback{Wall: startWall}))
 	other.secretFor("ann", true, "shared")
 }
+
+func TestGroupSecrets_RestoreBringsTheMembersWithTheSecret(t *testing.T) {
+	t.Parallel()
+	lost, w := newCluster(t, "lost"), newCluster(t, "new")
+	older := lost.v()
+	withLake(lost)
+	w.install(w.v().Restored(older, Rollback{Wall: startWall}))
+	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
+	w.secretFor("ann", true, "shared")
+
+	// Bob has signed in before the restore, which has created the group.
+	w = newCluster(t, "another")
+	w.must(signIn("2", "bob", "bob", "lake"))
+	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
+	w.secretFor("ann", true, "shared")
+	w.secretFor("bob", true, "shared")
+}

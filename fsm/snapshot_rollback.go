@@ -76,12 +76,13 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 			return current || expired
 		})
 	}
+	t.mergeSecrets(v, backup)
 	settings = settings.WithGroupsOf(v.Settings()).WithIdentities(v.Settings().Identities...)
+	settings = settings.WithGroupsOf(model.Settings{Groups: t.missingOwners(backup, settings)})
 	if res, ok := checkSettings(&settings); !ok {
 		return nil, fmt.Errorf("%w: cannot add this cluster's groups to the backup: %w", model.ErrRejected, res.Err())
 	}
 	t.meta.settings = &settings
-	t.mergeSecrets(v, backup)
 	t.repeatRemovals(v)
 	t.keepEventsOf(v, backup)
 	t.reportLostRuns(v, backup)
@@ -95,6 +96,18 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 		return true
 	})
 	return t.finishRollback()
+}
+
+// missingOwners returns the backup's groups that have secrets now, but that settings lacks. A newer backup of the
+// predecessor can bring such secrets, and whoever created a group of that name next would get them.
+func (t *tx) missingOwners(backup *View, settings model.Settings) (groups []model.Group) {
+	for _, g := range backup.Settings().Groups {
+		hasSecrets := len(t.secrets.collect(secretKey(model.GroupOwner(g.Name), ""))) > 0
+		if hasSecrets && !settings.HasGroup(g.Name) {
+			groups = append(groups, g)
+		}
+	}
+	return groups
 }
 
 // mergeSecrets keeps every change that users have made in this cluster. The other secrets follow the newest backup

@@ -132,13 +132,27 @@ func (s Settings) Admits(queue, user string) bool {
 	return len(q.Users)+len(q.Groups) == 0 || s.Lists(q, user)
 }
 
-// WithGroupsOf returns s with the groups of o, which replace those of the same name.
+// WithGroupsOf returns s with the groups of o. A group that both have gets the members and the grants of both, and
+// where two grants differ, that of o.
 func (s Settings) WithGroupsOf(o Settings) Settings {
 	for _, g := range o.Groups {
 		i, found := s.findGroup(g.Name)
+		if found {
+			own := s.Groups[i]
+			g.Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Members, own.Members))))
+			g.Users, g.Queues = withGrants(own.Users, g.Users), withGrants(own.Queues, g.Queues)
+		}
 		s.Groups = replaced(s.Groups, i, found, g, true)
 	}
 	return s
+}
+
+func withGrants(list, more []Grant) []Grant {
+	for _, grant := range more {
+		i, found := findGrant(list, grant.Name)
+		list = replaced(list, i, found, grant, true)
+	}
+	return list
 }
 
 var groupName = regexp.MustCompile(`^[\w-]{1,64}$`)
