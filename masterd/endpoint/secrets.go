@@ -236,6 +236,9 @@ func (s *SecretService) ProcessSecrets(
 			delete(targets, target)
 			continue
 		}
+		if secret.Group() != "" {
+			targets[target] += " of " + secret.Owner // for the log
+		}
 		keys, err := loadKeys()
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)

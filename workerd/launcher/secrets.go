@@ -39,6 +39,11 @@ func (l *Launcher) PlaceSecrets(
 		env[variable] = filepath.Join(dir, variable)
 	}
 	has := func(name string) bool { _, ok := values[name]; return ok }
+	for target, name := range lr.Spec.RequiredSecrets() {
+		if !has(name) {
+			return fmt.Errorf("the master has sent no secret for %s", target)
+		}
+	}
 	if warning := lr.Spec.SkippedSecretsWarning(has); warning != "" {
 		req.Header += warningLine(warning)
 	}

@@ -105,6 +105,7 @@ func TestSimDefaultSecrets_UserWhoLacksThemGetsAWarning(t *testing.T) {
 		bob.match("kill --wait "+bob.match("spark submit --detach --name etl"+job, 0, warning), 0)
 		bob.match("rerun --detach etl", 0, warning)
 		bob.match("spark connect start", 0, warning)
+		ann.match("spark properties --out "+t.TempDir()+"/spark.conf", 0, "a driver on your own machine gets none of the secrets")
 		bob.match("spark connect start --secret API=api", 0, warning)
 		for _, line := range []string{"spark submit --detach%s file:/app.py", "spark connect start%s"} {
 			for _, needs := range []string{" --secret DB=db", " -c spark.mine=${env:DB}", " -c spark.mine=${spark.lake.user}"} {

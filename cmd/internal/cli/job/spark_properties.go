@@ -86,7 +86,12 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		if err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
 		}
-		printLeadersNotes(cmd, size, "")
+		warning := ""
+		if settings.SparkDefaults[model.SparkSecretsProperty] != "" {
+			warning = "a driver on your own machine gets none of the secrets in the cluster's defaults, such as the " +
+				"password of a shared catalog; to use them, run hearth spark submit or hearth_spark.connect()"
+		}
+		printLeadersNotes(cmd, size, warning)
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
 	}
 	return pythonCommand(s, cmd, &python, call)
