@@ -121,7 +121,7 @@ func (t *tx) nameWasUsed(name string) bool {
 // taken a name. Those users lose their identities, tokens, memberships and secrets, and the backup's take their place.
 func withoutEarlySignIns(now, backup *View) *View {
 	t, old := begin(now.s, now.Index(), rollbackBatch), begin(backup.s, backup.Index(), rollbackBatch)
-	settings := now.Settings()
+	settings, byMaster := now.Settings(), &replogv1.Command{Principal: principalMaster}
 	for _, id := range now.Settings().Identities {
 		known, isKnown := backup.Settings().IdentityOf(id.Issuer, id.Subject)
 		switch {
@@ -134,7 +134,7 @@ func withoutEarlySignIns(now, backup *View) *View {
 				_ = settings.Set(model.GroupSetting(group, model.GroupMember, id.User), "false") // she is a member
 			}
 			t.dropTokens(func(tok *model.Token) bool { return tok.Name == id.User })
-			t.deleteSecrets(&replogv1.Command{Principal: principalMaster}, &replogv1.DeleteSecrets{Owner: id.User, All: true})
+			t.deleteSecrets(byMaster, &replogv1.DeleteSecrets{Owner: id.User, All: true})
 		}
 	}
 	t.replaceSettings(settings)

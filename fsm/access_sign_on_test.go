@@ -63,7 +63,8 @@ func TestSignIn_BindsTheNameToIssuerAndSubject(t *testing.T) {
 func TestSignIn_RefusesReservedNames(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	for _, name := range []string{"", "root", "nobody", "hearth-jobs", "master", "first-operator", "http", "worker-1", "..", "-rf", "1000", "Ann", "a b", "a/b"} {
+	reserved := []string{"root", "nobody", "hearth-jobs", "master", "first-operator", "http", "worker-1"}
+	for _, name := range append(reserved, "", "..", "-rf", "1000", "Ann", "a b", "a/b") {
 		w.rejected(signIn("1", name, "token"), model.RejectNameTaken)
 	}
 }

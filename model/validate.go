@@ -355,7 +355,8 @@ func (s Settings) Validate() error {
 		errs = append(errs, fmt.Errorf("%w: history_max_records %d: must be between 1 and %d",
 			ErrInvalid, n, MaxHistoryRecords))
 	}
-	errs = append(errs, s.validateHistoryServer(), s.validateGroups(), s.validateIdentities(), s.validateSparkDefaults())
+	errs = append(errs, s.validateHistoryServer(), s.validateGroups(),
+		s.validateIdentities(), s.validateSparkDefaults())
 	return errors.Join(append(errs, s.validateSharing()...)...)
 }
 

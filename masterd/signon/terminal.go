@@ -39,7 +39,8 @@ func (s *Service) StartTerminal(ctx context.Context) (api.TerminalSignIn, error)
 	}
 	hash, code := model.HashBearer(token), rand.Text()[:codeLength]
 	link, err := s.seal(kindLink, terminal{Hash: hash[:], Code: code})
-	return api.TerminalSignIn{Link: link, Code: code[:codeLength/2] + "-" + code[codeLength/2:], Token: token.Reveal()}, err
+	shown := code[:codeLength/2] + "-" + code[codeLength/2:]
+	return api.TerminalSignIn{Link: link, Code: shown, Token: token.Reveal()}, err
 }
 
 // Poll implements web.SignOn. It reads only the local replica, and audits nothing, because a token that is not valid

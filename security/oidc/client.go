@@ -74,7 +74,8 @@ func (c *Client) Begin(ctx context.Context, redirectURL string) (loginURL string
 		return "", a, err
 	}
 	a = Attempt{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), RedirectURL: redirectURL}
-	return c.oauth(provider, a).AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)), a, nil
+	loginURL = c.oauth(provider, a).AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier))
+	return loginURL, a, nil
 }
 
 // Finish redeems the code with which the browser has returned. The caller must have compared the state. Errors wrap

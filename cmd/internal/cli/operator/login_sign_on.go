@@ -36,7 +36,8 @@ func isURL(arg string) bool { return strings.Contains(arg, "://") }
 func (f *loginFlags) signIn(ctx context.Context, s cmdutil.Streams, address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "https" || u.Host == "" {
-		return cmdutil.Usagef("login: %s: must be the address of the web UI, such as https://hearth.example.org", address)
+		return cmdutil.Usagef("login: %s: must be the address of the web UI, such as https://hearth.example.org",
+			address)
 	}
 	f.signOnURL = "https://" + u.Host // people copy the address of any page
 	master, err := newSignOnClient(s, f.signOnURL, cmp.Or(f.caFile, storedCAFile(s, f.signOnURL)))
@@ -87,7 +88,9 @@ func newSignOnClient(s cmdutil.Streams, address, caFile string) (*signOnClient, 
 		DialContext: (&net.Dialer{Timeout: signInRequestTimeout}).DialContext, // shares the time among the addresses
 	}
 	if s.Dialer != nil {
-		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return s.Dialer(ctx, addr) }
+		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return s.Dialer(ctx, addr)
+		}
 	}
 	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client := &http.Client{Transport: transport, Timeout: signInRequestTimeout, CheckRedirect: noRedirects}
