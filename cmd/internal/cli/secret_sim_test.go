@@ -42,6 +42,7 @@ func TestSimGroupSecrets_MembershipCountsAtEachLaunch(t *testing.T) {
 		ann, bob := x.invite("add ann --group lake"), x.invite("add bob")
 		ann.setSecret("--group lake db", "evil", cmdutil.ExitRejected, "only an operator")
 		x.setSecret("--group= db", "shared", cmdutil.ExitUsage, "group")
+		x.setSecret("--group lake,other db", "shared", cmdutil.ExitUsage, "one group")
 		x.setSecret("--group lak db", "shared", cmdutil.ExitUsage, "there is no group lak")
 		x.setSecret("--group lake db", "shared", 0, "set secret db of group lake")
 		ann.want("secret delete --group lake db", cmdutil.ExitRejected, "only an operator")

@@ -81,12 +81,20 @@ when a member leaves.`,
 	return cmdutil.ClientCommand(s, cmd, call)
 }
 
-// bindGroup adds --group. It refuses an empty name, as from an unset variable, which would select the caller's secret.
+// bindGroup adds --group, which has the syntax of `hearth user add --group` but must name one group. An empty name,
+// as from an unset variable, would otherwise select the caller's secret.
 func bindGroup(cmd *cobra.Command, usage string) *string {
 	var group string
-	cmd.Flags().Func("group", usage, func(name string) error {
-		group = name
-		return model.ValidGroupName(name)
+	names := cmd.Flags().StringSlice("group", nil, usage)
+	cmd.Args = cobra.MatchAll(cmd.Args, func(cmd *cobra.Command, _ []string) error {
+		if !cmd.Flags().Changed("group") {
+			return nil
+		}
+		if len(*names) != 1 {
+			return cmdutil.Usagef("--group must name one group, because a secret has one owner")
+		}
+		group = (*names)[0]
+		return model.ValidGroupName(group)
 	})
 	return &group
 }

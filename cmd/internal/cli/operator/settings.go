@@ -174,29 +174,30 @@ func parseAssignments(args []string) (map[string]string, error) {
 	return cmdutil.ParseSettings(args)
 }
 
-// settingsToSet returns the settings in properties files and arguments, of which later ones take precedence.
-func settingsToSet(files, args []string) (map[string]string, error) {
-	values := map[string]string{}
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			return nil, cmdutil.Usagef("--properties-file: %v", err)
-		}
-		props, err := sparkconf.Parse(data)
-		if err != nil {
-			return nil, cmdutil.Usagef("--properties-file %s: %v", file, err)
-		}
-		if len(props) == 0 {
-			return nil, cmdutil.Usagef("--properties-file %s: it has no settings; write one NAME VALUE per line", file)
-		}
-		maps.Copy(values, props)
-	}
-	if len(files)+len(args) == 0 {
-		return nil, cmdutil.Usagef("takes NAME=VALUE arguments, or --properties-file")
-	}
+// settingsToSet returns the settings in the arguments, over those in a properties file unless file is empty.
+func settingsToSet(file string, args []string) (map[string]string, error) {
 	given, err := parseAssignments(args)
+	switch {
+	case err != nil:
+		return nil, err
+	case file == "" && len(args) == 0:
+		return nil, cmdutil.Usagef("takes NAME=VALUE arguments, or --properties-file")
+	case file == "":
+		return given, nil
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, cmdutil.Usagef("--properties-file: %v", err)
+	}
+	values, err := sparkconf.Parse(data)
+	if err != nil {
+		return nil, cmdutil.Usagef("--properties-file %s: %v", file, err)
+	}
+	if len(values) == 0 {
+		return nil, cmdutil.Usagef("--properties-file %s: it has no settings; write one NAME VALUE per line", file)
+	}
 	maps.Copy(values, given)
-	return values, err
+	return values, nil
 }
 
 const settingsHelp = `Change cluster settings atomically. For limits, 0 means unlimited. To
@@ -250,11 +251,11 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 			"  hearth settings set spark.executor.memory=4g spark.sql.session.timeZone=UTC\n" +
 			"  hearth settings set --properties-file lake.conf",
 	}
-	files := set.Flags().StringArray("properties-file", nil, "read settings from a `FILE` like spark-defaults.conf; "+
-		"arguments override it, and settings that it omits stay as they are (repeatable)")
+	file := set.Flags().String("properties-file", "", "read settings from a `FILE` like spark-defaults.conf; "+
+		"arguments override it, and settings that it omits stay as they are")
 	var values map[string]string
 	set.Args = func(_ *cobra.Command, args []string) (err error) {
-		values, err = settingsToSet(*files, args)
+		values, err = settingsToSet(*file, args)
 		return err
 	}
 	set = cmdutil.ClientCommand(s, set, func(
