@@ -98,6 +98,7 @@ linters:
             - "!**/test/support/leaktest/*.go"
             - "!**/test/support/powercut/*.go"
             - "!**/test/support/testhost/*.go"
+            - "!**/test/support/testidp/*.go"
             - "!**/test/support/testport/*.go"
             - "!**/test/support/teststate/*.go"
             - "!**/test/support/testtier/*.go"

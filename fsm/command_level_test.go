@@ -68,7 +68,7 @@ func TestFeatureLevel_NewKindsDeclareALevel(t *testing.T) {
 		register_worker leave_worker mark_worker exclude_worker drain_workers undrain_workers stop_drained
 		submit_job finish_app kill_job set_targets note_app create_token revoke_token record_audit remove_user
 		place_executors kill_executors report_executors confirm_executors expire_executors expire_jobs preempt
-		kill_drivers start_user_server set_secret delete_secrets
+		kill_drivers start_user_server set_secret delete_secrets sign_in link_user
 		set_schedule change_schedule run_schedule rerun check_named_job`)
 	added := samples()
 	for _, name := range known {

@@ -96,7 +96,7 @@ func poll(ctx context.Context, timeout time.Duration, check func() error) error 
 // voters, because the bundle may be out of date. The master's certificate authenticates that request.
 func (in *installer) checkQuorum(ctx context.Context, e localcluster.Endpoints) error {
 	conf := config.ClientConfig{Masters: []string{e.GRPC}, TLS: in.master.TLS}
-	c, err := client.Open(conf, nil, hclog.NewNullLogger(), nil)
+	c, err := client.Open(conf, nil, hclog.NewNullLogger(), nil) //nolint:contextcheck // the client lasts until Close
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func TestTables_FitAndLoseNothingWhenWide(t *testing.T) {
 		"masters": func(w io.Writer) error { return mastersTable(w, largeCluster().Masters) },
 		"queues":  func(w io.Writer) error { return queuesTable(w, api.QueuesView{Queues: []api.QueueView{queue}}) },
 		"tokens":  func(w io.Writer) error { return tokenTable(w, tokens) },
-		"users":   func(w io.Writer) error { return usersTable(w, []UserView{{longName, []string{longText}, tokens}}) },
+		"users":   func(w io.Writer) error { return usersTable(w, []UserView{{longName, []string{longText}, tokens, nil}}) },
 		"groups": func(w io.Writer) error {
 			return groupsTable(w, []GroupView{{Name: longName, Members: []string{longText}}})
 		},
