@@ -206,10 +206,11 @@ func TestSignOn_KeycloakInChromium(t *testing.T) {
 	b.Open(t, site+"/jobs/"+string(job), "a.button")
 	b.Shot(t, "sign-in-link")
 	b.Follow(t, "a.button", "[name=approval]")
-	b.Press(t, "/signin/confirm", "form[action$='/kill']")
-	b.Press(t, "/kill", "main")
-	if r := ann("wait", string(job)); !strings.Contains(r.Stdout+r.Stderr, "killed by ann") {
-		t.Errorf("hearth wait: got %q and %q, want that Ann has killed the job", r.Stdout, r.Stderr)
+	b.Press(t, "/signin/confirm", "form[action='/app/kill/']")
+	b.Press(t, "/app/kill/", "main")
+	ann("wait", string(job))
+	if got := ann("job", "show", string(job)).Stdout; !strings.Contains(got, "killed by ann") {
+		t.Errorf("got the job\n%swant that Ann has killed it", got)
 	}
 
 	b = newBrowser()
