@@ -229,7 +229,7 @@ func (in *installer) write() error {
 		return nil
 	}
 	r := record{Bundle: *in.Bundle, Bind: in.Bind, SparkHomes: in.SparkHomes, Digests: map[string]string{}}
-	r.Bundle.Files, r.Current = nil, in.current
+	r.Bundle.Files, r.Current = nil, in.currentToRecord()
 	if in.previous.Proxy != nil || in.proxy != (config.Proxy{}) {
 		r.Proxy = &in.proxy
 	}

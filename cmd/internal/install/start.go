@@ -114,6 +114,21 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 	return current
 }
 
+// currentToRecord omits the daemons that are current simply because they have started after their files were written.
+// The next run can see that itself, and recording it would make a run with nothing to do change the record.
+func (in *installer) currentToRecord() map[tlsconf.Role]time.Time {
+	current := map[tlsconf.Role]time.Time{}
+	for role, started := range in.current {
+		isNewer := func(f file) bool {
+			return f.role == role && f.readAtStart() && in.unapplied(f)
+		}
+		if slices.ContainsFunc(in.files, isNewer) {
+			current[role] = started
+		}
+	}
+	return current
+}
+
 // needsRestart reports whether a running daemon has an old binary or old settings. A member of the cluster learns the
 // masters from gossip, so only a daemon that has yet to join needs a new list of them.
 func (in *installer) needsRestart(ctx context.Context, role tlsconf.Role, pid int) bool {

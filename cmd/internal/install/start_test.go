@@ -121,3 +121,15 @@ func TestRun_SaysHowToStopRemovedHost(t *testing.T) {
 	h.NoStart = false
 	h.run(t, fmt.Sprintf("\nthis host was removed from cluster prod: to stop its daemons, run kill %d %[1]d$", pid))
 }
+
+func TestRun_NothingToDoKeepsTheRecord(t *testing.T) {
+	h, _ := runningHost(t, "")
+	h.NoStart, h.DryRun = true, false
+	h.run(t, succeeds)
+	before := read(h.Layout.path(recordFile))
+	check(os.Chtimes(h.Layout.endpointsFile(tlsconf.RoleWorker), time.Time{}, time.Now())) // the worker restarts
+	h.run(t, succeeds)
+	if after := read(h.Layout.path(recordFile)); after != before {
+		t.Errorf("got the record\n%s\nwant\n%s", after, before)
+	}
+}
