@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -118,7 +119,8 @@ func (t *tx) nameWasUsed(name string) bool {
 
 // withoutEarlySignIns returns now without the users whom single sign-on has created there although the backup of
 // another cluster knows the name or the person. A rebuilt cluster is empty until the restore, so anybody could have
-// taken a name. Those users lose their identities, tokens, memberships and secrets, and the backup's take their place.
+// taken a name. Those users lose their identities, tokens, memberships and secrets. The first restore from that cluster
+// brings the rightful identities. A later one brings none, so an operator must link those users.
 func withoutEarlySignIns(now, backup *View) *View {
 	t, old := begin(now.s, now.Index(), rollbackBatch), begin(backup.s, backup.Index(), rollbackBatch)
 	settings, byMaster := now.Settings(), &replogv1.Command{Principal: principalMaster}
@@ -144,12 +146,12 @@ func withoutEarlySignIns(now, backup *View) *View {
 // makeRoomForSignIn removes the user's expired tokens from single sign-on. At the user's limit, it removes the token
 // that would expire next. It changes nothing if it fails.
 func (t *tx) makeRoomForSignIn(user string) (Result, bool) {
-	own, inUse := t.signOnTokens(user), t.tokensInUse()
+	own, inUse := t.signOnTokens(user), sync.OnceValue(t.tokensInUse) // which scans all jobs
 	slices.SortStableFunc(own, func(a, b *model.Token) int { return cmp.Compare(a.ExpiresTick, b.ExpiresTick) })
 	left := len(own)
 	for _, tok := range own {
 		isSurplus := tok.Expired(t.tick) || left >= model.MaxSignOnTokens
-		if isSurplus && !inUse[tok.ID] {
+		if isSurplus && !inUse()[tok.ID] {
 			t.removeToken(tok.ID)
 			left--
 		}
