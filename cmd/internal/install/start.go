@@ -119,14 +119,16 @@ func (in *installer) currentDaemons() map[tlsconf.Role]time.Time {
 func (in *installer) currentToRecord() map[tlsconf.Role]time.Time {
 	current := map[tlsconf.Role]time.Time{}
 	for role, started := range in.current {
-		isNewer := func(f file) bool {
-			return f.role == role && f.readAtStart() && in.unapplied(f)
-		}
-		if slices.ContainsFunc(in.files, isNewer) {
+		if in.hasUnappliedFiles(role) {
 			current[role] = started
 		}
 	}
 	return current
+}
+
+// hasUnappliedFiles reports whether a file that the daemon reads at its start has changed since then.
+func (in *installer) hasUnappliedFiles(role tlsconf.Role) bool {
+	return slices.ContainsFunc(in.files, func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) })
 }
 
 // needsRestart reports whether a running daemon has an old binary or old settings. A member of the cluster learns the
@@ -139,8 +141,7 @@ func (in *installer) needsRestart(ctx context.Context, role tlsconf.Role, pid in
 	if runsOldBinary(pid) || in.newerThanDaemon(file{name: overrideFile(role), role: role}) {
 		return true
 	}
-	changed := func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) }
-	if !slices.ContainsFunc(in.files, changed) {
+	if !in.hasUnappliedFiles(role) {
 		return false
 	}
 	if _, ok := in.current[role]; !ok {
