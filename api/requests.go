@@ -239,13 +239,19 @@ const (
 	// tasks, 4 executors". Each read returns the current line, whatever its offset, or nothing if the line is not
 	// available. The wording is for people, and may change.
 	LogProgress LogStream = "progress"
+	// LogWithheldError is the error that the reason of a process with secrets does not quote. Like LogProgress, it is
+	// one line, or nothing if it is not available.
+	LogWithheldError LogStream = "withheld-error"
 )
 
-// Stored reports whether s is a stream that workers store and archive, which LogProgress is not.
+// IsLine reports whether s is a single line that only the process's worker has.
+func (s LogStream) IsLine() bool { return s == LogProgress || s == LogWithheldError }
+
+// Stored reports whether s is a stream that workers store and archive.
 func (s LogStream) Stored() bool { return s == LogStdout || s == LogStderr || s == LogEvents }
 
 // Readable reports whether s is open to those who may read a job's logs. See also IsFiles.
-func (s LogStream) Readable() bool { return s.Stored() || s == LogProgress }
+func (s LogStream) Readable() bool { return s.Stored() || s.IsLine() }
 
 // LogRequest selects part of an executor's output.
 type LogRequest struct {

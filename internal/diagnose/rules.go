@@ -279,9 +279,9 @@ const (
 	signalBase = 128
 )
 
-// BuiltinException returns the name of the common Python exception that f quotes, or "". Like Cause, the name is a
+// builtinException returns the name of the common Python exception that f quotes, or "". Like Cause, the name is a
 // constant. These exceptions have no rules, because they have no general remedy and a quote already names them.
-func (f Finding) BuiltinException() string {
+func (f Finding) builtinException() string {
 	printed, _, _ := strings.Cut(f.Quote, ":")
 	for _, name := range []string{
 		"AssertionError", "AttributeError", "ConnectionError", "ConnectionRefusedError", "ConnectionResetError",

@@ -30,7 +30,7 @@ func (s *ClusterService) readLogAs(ctx context.Context, who api.Reader, req api.
 	if req.Stream.IsFiles() { // they have a stricter rule
 		return fmt.Errorf("%w: stream %q is not a log", model.ErrInvalid, req.Stream)
 	}
-	if req.Stream != api.LogStdout && req.Stream != api.LogStderr && req.Stream != api.LogProgress {
+	if req.Stream != api.LogStdout && req.Stream != api.LogStderr && !req.Stream.IsLine() {
 		who.Groups = nil // Spark's event log contains the environment
 	}
 	wake, unwatch := s.Hub.WatchJob(req.Ref.Job)
@@ -76,21 +76,24 @@ func (s *ClusterService) readLog(
 	if err := s.Views.authorizeRead(v, who, "logs", req.Ref.Job); err != nil {
 		return err
 	}
-	if req.Stream == api.LogProgress {
-		s.fetchProgress(ctx, v, req, send)
+	if req.Stream.IsLine() {
+		s.fetchLine(ctx, v, req, send)
 		return nil
 	}
 	return s.fetchLog(ctx, req, send)
 }
 
-// fetchProgress sends the progress of a running process, if its worker responds promptly. It reports no error, because
-// callers poll, and a client would retry an error on every other master.
-func (s *ClusterService) fetchProgress(ctx context.Context, v *fsm.View, req api.LogRequest, send sendFunc) {
+// fetchLine sends a stream of one line, if the worker responds promptly. It reports no error, because callers can do
+// without the line, and a client would retry an error on every other master.
+func (s *ClusterService) fetchLine(ctx context.Context, v *fsm.View, req api.LogRequest, send sendFunc) {
+	e, ok := v.Executor(req.Ref)
+	isRunning := ok && !e.State.Terminal()
+	if req.Stream == api.LogProgress && !isRunning {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, doubtfulSourceTimeout)
 	defer cancel()
-	if e, ok := v.Executor(req.Ref); ok && !e.State.Terminal() {
-		_ = s.readFromWorkers(ctx, v, req, send)
-	}
+	_ = s.readFromWorkers(ctx, v, req, send)
 }
 
 // wasPlaced reports whether the state shows that a process exists or has existed.

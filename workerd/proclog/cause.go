@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
@@ -21,12 +22,6 @@ const (
 	oldAfter = 500 * time.Millisecond
 )
 
-// withheldTail replaces the stderr tail of a process with secrets, which the masters would store. Masking the
-// values would miss those that are encoded, truncated, or passed on by a driver.
-func withheldTail(ref model.ExecutorRef) string {
-	return "see `hearth logs " + ref.String() + "`; the output of a process with secrets is not quoted"
-}
-
 // Diagnoser finds the cause of a failure in the logs of a process. Its methods block if the work volume hangs.
 type Diagnoser struct{ Dir jobfile.Tree }
 
@@ -37,7 +32,7 @@ func (d Diagnoser) StderrTail(ref model.ExecutorRef) string {
 	if err != nil {
 		return ""
 	}
-	return Sanitize(d.Dir, ref, diagnose.Program(tails(d.Dir, rel, maxTailBytes))).String()
+	return d.forMasters(ref, rel, diagnose.Program(tails(d.Dir, rel, maxTailBytes))).String()
 }
 
 // SparkCause is like StderrTail for a JVM, whose last line is rarely the cause.
@@ -48,11 +43,11 @@ func (d Diagnoser) SparkCause(ref model.ExecutorRef) diagnose.Finding {
 	}
 	if model.IsDriver(ref.Job) {
 		if _, err := d.Dir.Root().Lstat(filepath.Join(rel, launch.NoExceptionFile)); err == nil {
-			return Sanitize(d.Dir, ref, diagnose.DriverWithoutException(JVMTails(d.Dir, rel)))
+			return d.forMasters(ref, rel, diagnose.DriverWithoutException(JVMTails(d.Dir, rel)))
 		}
-		return Sanitize(d.Dir, ref, diagnose.Driver(JVMTails(d.Dir, rel)))
+		return d.forMasters(ref, rel, diagnose.Driver(JVMTails(d.Dir, rel)))
 	}
-	return Sanitize(d.Dir, ref, diagnose.Executor(JVMTails(d.Dir, rel)))
+	return d.forMasters(ref, rel, diagnose.Executor(JVMTails(d.Dir, rel)))
 }
 
 // TaskCause is like SparkCause for the last failed task of a Spark executor.
@@ -61,7 +56,7 @@ func (d Diagnoser) TaskCause(ref model.ExecutorRef) diagnose.Finding {
 	if err != nil {
 		return diagnose.Finding{}
 	}
-	return Sanitize(d.Dir, ref, diagnose.LastTask(Tail(d.Dir, filepath.Join(rel, "stderr"), JVMTailBytes)))
+	return d.forMasters(ref, rel, diagnose.LastTask(Tail(d.Dir, filepath.Join(rel, "stderr"), JVMTailBytes)))
 }
 
 // JVMTailBytes holds the stack traces of all attempts of a task.
@@ -82,19 +77,26 @@ func tails(w jobfile.Tree, dir string, n int64) diagnose.Logs {
 }
 
 // Sanitize makes f safe for the masters to store. For a process with secrets, it drops all that comes from the
-// output, and points to the log if no known cause remains.
+// output. Masking the values would miss those that are encoded, truncated, or passed on by a driver.
 func Sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnose.Finding {
-	switch {
-	case !hasSecrets(w, ref):
-		f.Quote = jobfile.SanitizeLine(f.Quote)
-	case f.Cause == "" && f.BuiltinException() != "":
-		f.Host, f.Quote = "", f.BuiltinException()+"; "+withheldTail(ref)
-	case f.Cause == "" && f.Quote != "":
-		f.Host, f.Quote = "", withheldTail(ref)
-	default:
+	if hasSecrets(w, ref) {
 		f.Host, f.Quote = "", ""
 	}
+	f.Quote = jobfile.SanitizeLine(f.Quote)
 	return f
+}
+
+// forMasters is Sanitize for the error of the process in dir. A quote that it drops stays beside the logs, where
+// those who may read the logs can get it as api.LogWithheldError.
+func (d Diagnoser) forMasters(ref model.ExecutorRef, dir string, f diagnose.Finding) diagnose.Finding {
+	safe, quote := Sanitize(d.Dir, ref, f), jobfile.SanitizeLine(f.Quote)
+	if safe.Quote == quote {
+		return safe
+	}
+	file := filepath.Join(dir, lineFiles[api.LogWithheldError])
+	_ = jobfile.Replace(d.Dir.Root(), file, []byte(quote)) // on a full disk, the reason still points to the log
+	safe.Quote = f.Withheld(ref.String())
+	return safe
 }
 
 // hasSecrets also works for a process that an earlier worker started.

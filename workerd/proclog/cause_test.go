@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -44,6 +46,13 @@ func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
 				if strings.Contains(got, "sesame") || !strings.Contains(got, want) {
 					t.Errorf("%s: got %q, want %q and no output", r, got, want)
 				}
+			}
+			restored := diagnose.RestoreQuotes((Diagnoser{w}).StderrTail(r), func(process string) string {
+				return readLine(w, process, api.LogWithheldError)
+			})
+			os.RemoveAll(filepath.Join(w.Path(), workdir.LaunchOf(r.String()).SecretsDir()))
+			if plain := (Diagnoser{w}).StderrTail(r); restored != plain {
+				t.Errorf("%s: restored %q, want the same as without secrets, %q", r, restored, plain)
 			}
 		}
 	}

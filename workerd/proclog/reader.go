@@ -64,8 +64,8 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 		return err
 	}
 	defer release()
-	if req.Stream == api.LogProgress {
-		return send(api.LogChunk{Data: []byte(readProgress(l.dir, rel))})
+	if req.Stream.IsLine() {
+		return send(api.LogChunk{Data: []byte(readLine(l.dir, rel, req.Stream))})
 	}
 	alive := func() bool { return l.alive(ctx, req.Ref) }
 	t := &tail{root: l.dir.Root(), path: rel + "/" + string(req.Stream), send: send, alive: alive}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,10 +70,11 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 		}
 		return ""
 	})
-	wantOnly := func(name string) {
+	wantOnly := func(names ...string) {
 		t.Helper()
-		e2e.Eventually(t, e2e.SettleWithin, "only the job's "+name+" has the value", func() string {
-			if found := filesWith(c.Dir, secretValue); len(found) != 1 || filepath.Base(found[0]) != name {
+		hasName := func(path, name string) bool { return filepath.Base(path) == name }
+		e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("only the job's %s have the value", names), func() string {
+			if found := filesWith(c.Dir, secretValue); !slices.EqualFunc(found, names, hasName) {
 				return fmt.Sprint(found)
 			}
 			return ""
@@ -86,9 +88,17 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 	}
 	c.Control(t, c.Workers[0], "restart").WantCode(t, 0)
 	os.WriteFile(gate, nil, 0o600)
-	c.As(t, ann, "wait", string(app)).WantCode(t, 3)
+	c.As(t, ann, "wait", string(app)).WantCode(t, 3).WantStderr(t, secretValue)
+	for _, command := range [][]string{{"why", string(app)}, {"job", "show", string(app)}} {
+		if out := c.As(t, ann, command...).WantCode(t, 0).Stdout; !strings.Contains(out, secretValue) {
+			t.Errorf("%s does not quote the error to the job's owner:\n%s", command, out)
+		}
+		if out := c.As(t, bob, command...).Stdout; strings.Contains(out, secretValue) {
+			t.Errorf("%s quotes the error to another user:\n%s", command, out)
+		}
+	}
 	c.Run(t, "operator", "snapshot", "save", filepath.Join(c.DataDir(c.Masters[0]), "backup.snap")).WantCode(t, 0)
-	wantOnly("stderr")
+	wantOnly(".hearth-withheld-error", "stderr")
 	if len(filesWith(c.DataDir(c.Masters[0]), "use secret db")) == 0 {
 		t.Error("the search cannot read the masters' state")
 	}

@@ -92,7 +92,7 @@ func TestSparkTools_NightlyGuide(t *testing.T) {
 			t.Errorf("got %s, want the form of %s", got, want)
 		}
 		follow("4. Try it now", `\d{4}-\d\d-\d\d: 50 customers \(due \S+\+0[12]:00\)`)
-		follow("5. When a run fails", "exit code 1\n", `\(nightly\) has FAILED`, `/1/stdout: ValueError: HASH_KEY is too short`)
+		follow("5. When a run fails", "exit code 1\n", `\(nightly\) has FAILED`, `ValueError:\s+HASH_KEY\s+is\s+too\s+short`)
 		channel.await(t, "^failed .*exit code 1")
 		channel.await(t, "^recovered")
 

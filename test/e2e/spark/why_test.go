@@ -105,8 +105,9 @@ func TestSparkFailures_WhyFullDiskWithSecrets(t *testing.T) {
 		e2e.StartHearth(t, c.Env(c.MasterList), secret+"\n", "secret", "set", "db").Wait(t).WantCode(t, 0)
 		id, _, _ := runFailingDriver(t, c, "--secret", "DB=db", e2e.SparkTestdata(t, "failures.py"), "disk")
 		// Either Spark or the worker notices first.
-		if out := wantWhy(t, c, id, `(a disk is full|filled the volume .*); write less`); strings.Contains(out, secret) {
-			t.Error("hearth why shows the secret")
+		wantWhy(t, c, id, `(a disk is full|filled the volume .*); write less`)
+		if stored := c.Run(t, "job", "list", "--all", "-o", "json").WantCode(t, 0).Stdout; strings.Contains(stored, secret) {
+			t.Error("the masters have stored the secret")
 		}
 	})
 }

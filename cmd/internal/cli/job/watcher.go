@@ -167,11 +167,15 @@ func attend(
 	}
 	p := progressOf(v)
 	warnOfStrandedOutput(ctx, c, s.Err, p)
+	if wait || f.out.Format == cmdutil.FormatJSON {
+		v = wholeJob(ctx, c, v)
+		restoreQuotes(ctx, c, &v.Reason)
+	}
 	if wait {
-		printLeftFiles(ctx, c, s.Err, wholeJob(ctx, c, v))
+		printLeftFiles(ctx, c, s.Err, v)
 	}
 	if f.out.Format == cmdutil.FormatJSON {
-		if err := cmdutil.PrintJSON(s.Out, wholeJob(ctx, c, v)); err != nil {
+		if err := cmdutil.PrintJSON(s.Out, v); err != nil {
 			return err
 		}
 	}

@@ -35,6 +35,11 @@ docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		v, err := explain(ctx, c, args[0])
 		if err == nil && v.ID != "" {
+			texts := []*string{&v.Text}
+			for i := range v.Reasons {
+				texts = append(texts, &v.Reasons[i].Text)
+			}
+			restoreQuotes(ctx, c, texts...)
 			v.Reasons = append(v.Reasons, explainLeftFiles(ctx, c, v)...)
 		}
 		return v, func(w io.Writer) error { return printWhy(w, v) }, err
