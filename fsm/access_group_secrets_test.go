@@ -67,7 +67,7 @@ func TestGroupSecrets_OnlyOperatorsChangeThem(t *testing.T) {
 	w.rejected(setSecret(lake, "large", strings.Repeat("x", model.MaxUserSecretBytes), ""), model.RejectTooMany)
 	w.rejected(setting("group.lake.exists", "false"), model.RejectInvalid)
 	w.must(removeUser("lake"))
-	w.must(setSecret(lake, "db", "rotated", "shared"))
+	w.must(setSecret(model.GroupOwner("lake"), "db", "rotated", "shared"))
 	w.secretsAre("group lake/db=rotated")
 	w.do(deleteSecrets(lake, "db", false), setting("group.lake.exists", "false"))
 }
@@ -86,17 +86,28 @@ func TestGroupSecrets_RestoreBringsBackNoLeaver(t *testing.T) {
 	other.secretFor("ann", true, "shared")
 }
 
-func TestGroupSecrets_RestoreBringsTheMembersWithTheSecret(t *testing.T) {
+// The second restore keeps the tokens and members of the first.
+func TestSecrets_NewerBackupGivesNoSecretToAFormerHolder(t *testing.T) {
 	t.Parallel()
-	lost, w := newCluster(t, "lost"), newCluster(t, "new")
-	older := lost.v()
-	withLake(lost)
-	w.install(w.v().Restored(older, Rollback{Wall: startWall}))
+	lost, w := withLake(newCluster(t, "lost")), newCluster(t, "new")
+	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
+	lost.do(setting("group.lake.member.ann", "false"), setSecret(model.GroupOwner("lake"), "db", "rotated", ""), removeUser("bob"))
+	for _, user := range []string{"bob", "cy"} {
+		lost.must(asSubmitter(user, "certificate", setSecret(user, "own", "newer", "")))
+	}
 	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
 	w.secretFor("ann", true, "shared")
+	for user, want := range map[string]bool{"bob": false, "cy": true} {
+		if _, got := w.v().Secret(user, "own"); got != want {
+			t.Errorf("the newer secret of %s is restored: %t, want %t", user, got, want)
+		}
+	}
+}
 
+func TestGroupSecrets_RestoreBringsTheMembersWithTheSecret(t *testing.T) {
+	t.Parallel()
+	lost, w := withLake(newCluster(t, "lost")), newCluster(t, "new")
 	// Bob has signed in before the restore, which has created the group.
-	w = newCluster(t, "another")
 	w.must(signIn("2", "bob", "bob", "lake"))
 	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
 	w.secretFor("ann", true, "shared")

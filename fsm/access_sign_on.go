@@ -117,30 +117,26 @@ func (t *tx) nameWasUsed(name string) bool {
 	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
 }
 
-// withoutEarlySignIns returns now without the users whom single sign-on has created there although the backup of
-// another cluster knows the name or the person. A rebuilt cluster is empty until the restore, so anybody could have
-// taken a name. Those users lose their identities, tokens, memberships and secrets. The first restore from that cluster
-// brings the rightful identities. A later one brings none, so an operator must link those users.
-func withoutEarlySignIns(now, backup *View) *View {
-	t, old := begin(now.s, now.Index(), rollbackBatch), begin(backup.s, backup.Index(), rollbackBatch)
-	settings, byMaster := now.Settings(), &replogv1.Command{Principal: principalMaster}
+// checkEarlySignIns refuses the backup of another cluster if single sign-on has created a user here, although the
+// backup knows the name or the person as another user. A rebuilt cluster is empty until the restore, so anybody could
+// have taken a name, and left code on the workers that would run with the rightful user's secrets.
+func checkEarlySignIns(now, backup *View) error {
+	old := begin(backup.s, backup.Index(), rollbackBatch)
 	for _, id := range now.Settings().Identities {
 		known, isKnown := backup.Settings().IdentityOf(id.Issuer, id.Subject)
 		switch {
-		case id.Linked:
-		case isKnown && known.User == id.User:
-			settings = settings.WithIdentities(known) // which may be linked
-		case isKnown, old.nameWasUsed(id.User):
-			settings = settings.WithoutIdentity(id.User)
-			for _, group := range settings.GroupsOf(id.User) {
-				_ = settings.Set(model.GroupSetting(group, model.GroupMember, id.User), "false") // she is a member
-			}
-			t.dropTokens(func(tok *model.Token) bool { return tok.Name == id.User })
-			t.deleteSecrets(byMaster, &replogv1.DeleteSecrets{Owner: id.User, All: true})
+		case id.Linked, isKnown && known.User == id.User:
+		case isKnown:
+			return fmt.Errorf("%w: %s has signed in to this cluster, but the backup knows that person as %s: "+
+				"first run `hearth user remove %[2]s`", model.ErrRejected, id.User, known.User)
+		case old.nameWasUsed(id.User):
+			return fmt.Errorf("%w: somebody has signed in to this cluster as %s, and the backup has a user of that name: "+
+				"if they are the same person, run `hearth user link %[2]s`; otherwise rebuild the cluster and restore "+
+				"before you turn on single sign-on, or run `hearth user remove %[2]s`, which also drops that user's "+
+				"jobs and schedules from the restore", model.ErrRejected, id.User)
 		}
 	}
-	t.replaceSettings(settings)
-	return &View{s: t.commit()}
+	return nil
 }
 
 // makeRoomForSignIn removes the user's expired tokens from single sign-on. At the user's limit, it removes the token

@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -164,14 +166,29 @@ func TestSignIn_BeforeTheRestoreOfALostClusterTakesOverNoUser(t *testing.T) {
 	lost.must(asSubmitter("airflow", "certificate", setSecret("airflow", "db", "real", "")))
 	lost.must(linkUser("ann", "1"))
 	lost.must(linkUser("bob", "2"))
+	lost.must(createToken("carol", model.RoleSubmitter, 0))
 
 	w := newCluster(t, "new")
 	w.must(signIn("1", "ann", "ann's"))
 	w.must(signIn("2", "bob.smith", "bob's"))
-	w.must(signIn("3", "airflow", "mallory's", "a"))
+	w.must(signIn("3", "airflow", "mallory's"))
+	w.must(signIn("5", "carol", "carol's"))
 	w.must(asSubmitter("airflow", "certificate", setSecret("airflow", "planted", "fake", "")))
 	w.must(signIn("4", "zoe", "zoe's"))
-	before := w.v()
+	for _, step := range []struct {
+		advice string
+		follow *replogv1.Command
+	}{
+		{"hearth user remove airflow", removeUser("airflow")},
+		{"hearth user remove bob.smith", removeUser("bob.smith")},
+		{"hearth user link carol", linkUser("carol", "")},
+	} {
+		_, err := w.v().Restored(lost.v(), Rollback{Wall: startWall})
+		if !errors.Is(err, model.ErrRejected) || !strings.Contains(err.Error(), step.advice) {
+			t.Fatalf("got %v, want a refusal with %q", err, step.advice)
+		}
+		w.must(step.follow)
+	}
 	w.install(w.v().Restored(lost.v(), Rollback{Wall: startWall}))
 
 	for token, holder := range map[string]string{"ann's": "ann", "bob's": "", "mallory's": "", "zoe's": "zoe", "airflow": "airflow"} {
@@ -180,6 +197,7 @@ func TestSignIn_BeforeTheRestoreOfALostClusterTakesOverNoUser(t *testing.T) {
 	want := []model.Identity{
 		{User: "ann", Issuer: testIssuer, Subject: "1", Linked: true},
 		{User: "bob", Issuer: testIssuer, Subject: "2", Linked: true},
+		{User: "carol", Issuer: testIssuer, Subject: "5", Linked: true},
 		{User: "zoe", Issuer: testIssuer, Subject: "4"},
 	}
 	if diff := cmp.Diff(want, w.v().Settings().Identities); diff != "" {
@@ -187,10 +205,7 @@ func TestSignIn_BeforeTheRestoreOfALostClusterTakesOverNoUser(t *testing.T) {
 	}
 	_, hasReal := w.v().Secret("airflow", "db")
 	_, hasPlanted := w.v().Secret("airflow", "planted")
-	if groups := w.v().Settings().GroupsOf("airflow"); !hasReal || hasPlanted || len(groups) > 0 {
-		t.Errorf("airflow has its secret: %t, Mallory's secret: %t, and his groups %q", hasReal, hasPlanted, groups)
-	}
-	if _, ok := before.TokenByID(tokenID("mallory's")); !ok {
-		t.Error("the restore has changed the view from which it started")
+	if !hasReal || hasPlanted {
+		t.Errorf("airflow has its secret: %t, and Mallory's secret: %t", hasReal, hasPlanted)
 	}
 }

@@ -43,7 +43,9 @@ func (v *View) LastEvent() (model.AuditLine, bool) {
 // Errors wrap model.ErrRejected.
 func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	if backup.Cluster().ID != v.Cluster().ID {
-		v = withoutEarlySignIns(v, backup)
+		if err := checkEarlySignIns(v, backup); err != nil {
+			return nil, err
+		}
 	}
 	now := v.s
 	if need := backup.FeatureLevel(); need > v.FeatureLevel() {
@@ -77,8 +79,12 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 		})
 	}
 	t.mergeSecrets(v, backup)
-	settings = settings.WithGroupsOf(v.Settings()).WithIdentities(v.Settings().Identities...)
-	settings = settings.WithGroupsOf(model.Settings{Groups: t.missingOwners(backup, settings)})
+	settings = settings.WithGroupsOf(v.Settings())
+	for _, id := range v.Settings().Identities {
+		if _, inBackup := settings.IdentityOf(id.Issuer, id.Subject); id.Linked || !inBackup {
+			settings = settings.WithIdentities(id)
+		}
+	}
 	if res, ok := checkSettings(&settings); !ok {
 		return nil, fmt.Errorf("%w: cannot add this cluster's groups to the backup: %w", model.ErrRejected, res.Err())
 	}
@@ -98,20 +104,11 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	return t.finishRollback()
 }
 
-// missingOwners returns the backup's groups that have secrets now, but that settings lacks. A newer backup of the
-// predecessor can bring such secrets, and whoever created a group of that name next would get them.
-func (t *tx) missingOwners(backup *View, settings model.Settings) (groups []model.Group) {
-	for _, g := range backup.Settings().Groups {
-		hasSecrets := len(t.secrets.collect(secretKey(model.GroupOwner(g.Name), ""))) > 0
-		if hasSecrets && !settings.HasGroup(g.Name) {
-			groups = append(groups, g)
-		}
-	}
-	return groups
-}
-
 // mergeSecrets keeps every change that users have made in this cluster. The other secrets follow the newest backup
 // of the predecessor, because an operator cannot create them again, unlike tokens and groups.
+//
+// Only the first such backup brings tokens and groups. A later one therefore brings no secret that they could give to
+// the wrong person: neither that of a group, nor that of a user whom only one of the clusters has removed.
 func (t *tx) mergeSecrets(now, backup *View) {
 	again, seen := t.meta.predecessor == now.Predecessor(), uint64(0)
 	if again {
@@ -122,6 +119,13 @@ func (t *tx) mergeSecrets(now, backup *View) {
 	if newer {
 		t.meta.predecessorIndex = backup.Index()
 	}
+	followsBackup := func(s *model.StoredSecret) bool {
+		sameOwner := s.Group() == "" && now.Generation(s.Owner) == backup.Generation(s.Owner)
+		if again {
+			return newer && sameOwner
+		}
+		return newer
+	}
 	put := func(s model.StoredSecret, inherited bool) {
 		s.Inherited = inherited
 		t.putSecret(&s)
@@ -130,14 +134,14 @@ func (t *tx) mergeSecrets(now, backup *View) {
 		_, exists := now.Secret(s.Owner, s.Name)
 		// One that an earlier restore has brought, and that is missing now, was deleted here.
 		deletedHere := !exists && s.CreateIndex <= seen
-		if newer && !deletedHere {
+		if followsBackup(s) && !deletedHere {
 			put(*s, true)
 		} else {
 			t.secrets.remove(secretKey(s.Owner, s.Name))
 		}
 	}
 	for s := range now.Secrets {
-		if inherited := s.Inherited && again; !inherited || !newer {
+		if inherited := s.Inherited && again; !inherited || !followsBackup(s) {
 			put(*s, inherited)
 		}
 	}
