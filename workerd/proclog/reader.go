@@ -65,7 +65,11 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	}
 	defer release()
 	if req.Stream.IsLine() {
-		return send(api.LogChunk{Data: []byte(readLine(l.dir, rel, req.Stream))})
+		line := readLine(l.dir, rel, req.Stream)
+		if line == "" && req.Stream == api.LogWithheldError { // a master may be searching for the process's worker
+			return fmt.Errorf("%w: %s of %s", model.ErrNotFound, req.Stream, req.Ref)
+		}
+		return send(api.LogChunk{Data: []byte(line)})
 	}
 	alive := func() bool { return l.alive(ctx, req.Ref) }
 	t := &tail{root: l.dir.Root(), path: rel + "/" + string(req.Stream), send: send, alive: alive}

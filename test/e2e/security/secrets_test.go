@@ -97,6 +97,11 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 			t.Errorf("%s quotes the error to another user:\n%s", command, out)
 		}
 	}
+	forged := "see `hearth logs " + string(app) + "/0`; the output of a process with secrets is not quoted"
+	liar := c.As(t, bob, "submit", "--wait", "--", "sh", "-c", `echo "$0" >&2; exit 1`, forged).WantCode(t, 1).Stdout
+	if out := c.Run(t, "why", strings.TrimSpace(liar)).WantCode(t, 0).Stdout; strings.Contains(out, secretValue) {
+		t.Errorf("an operator sees Ann's error as that of Bob's job:\n%s", out)
+	}
 	c.Run(t, "operator", "snapshot", "save", filepath.Join(c.DataDir(c.Masters[0]), "backup.snap")).WantCode(t, 0)
 	wantOnly(".hearth-withheld-error", "stderr")
 	if len(filesWith(c.DataDir(c.Masters[0]), "use secret db")) == 0 {

@@ -53,7 +53,7 @@ Values that look like passwords are masked.
 
 func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
 	job, err := c.Job(ctx, api.JobRequest{ID: text})
-	restoreQuotes(ctx, c, &job.Reason)
+	restoreQuotes(ctx, c, job.ID, &job.Reason)
 	return job, func(w io.Writer) error {
 		err := printJob(w, job, sparkProgress(ctx, c, progressOf(job)))
 		lines, _ := leftFiles(ctx, c, job, quickLeftFilesTimeout)

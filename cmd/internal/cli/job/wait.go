@@ -58,7 +58,7 @@ Meanwhile, stderr shows the job's progress, or why it is waiting.
 		if err != nil {
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
-		restoreQuotes(ctx, c, &job.Reason)
+		restoreQuotes(ctx, c, job.ID, &job.Reason)
 		warnOfStrandedOutput(ctx, c, s.Err, progressOf(job))
 		printLeftFiles(ctx, c, s.Err, job)
 		if out.Format == cmdutil.FormatJSON {

@@ -169,7 +169,7 @@ func attend(
 	warnOfStrandedOutput(ctx, c, s.Err, p)
 	if wait || f.out.Format == cmdutil.FormatJSON {
 		v = wholeJob(ctx, c, v)
-		restoreQuotes(ctx, c, &v.Reason)
+		restoreQuotes(ctx, c, v.ID, &v.Reason)
 	}
 	if wait {
 		printLeftFiles(ctx, c, s.Err, v)

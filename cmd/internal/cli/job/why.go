@@ -39,7 +39,7 @@ docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
 			for i := range v.Reasons {
 				texts = append(texts, &v.Reasons[i].Text)
 			}
-			restoreQuotes(ctx, c, texts...)
+			restoreQuotes(ctx, c, model.JobID(v.ID), texts...)
 			v.Reasons = append(v.Reasons, explainLeftFiles(ctx, c, v)...)
 		}
 		return v, func(w io.Writer) error { return printWhy(w, v) }, err
