@@ -114,13 +114,15 @@ func (t *tx) checkQuota(j *model.Job) (Result, bool) {
 		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: "+
 			"wait for some to start, kill some, %s", user, waiting, model.SettingUserWaiting, limit, quotaFix), false
 	}
-	// The jobs that a scheduled driver submits inherit its ScheduledTime, but there can be any number of them.
-	isRun := j.Spec.ScheduledTime != "" && j.Spec.Driver == ""
-	if len(replaced) > 0 || isRun {
+	if len(replaced) > 0 || isScheduledRun(j) {
 		return t.checkSize(ownerOfJob(j), jobBytes(j), admittedWork)
 	}
 	return t.checkSize(ownerOfJob(j), jobBytes(j), newWork)
 }
+
+// isScheduledRun reports whether a schedule has started j. The jobs that such a driver submits inherit its
+// ScheduledTime, but there can be any number of them.
+func isScheduledRun(j *model.Job) bool { return j.Spec.ScheduledTime != "" && j.Spec.Driver == "" }
 
 // countWaiting counts the jobs, and the applications of those that are drivers, that are in a user's backlog.
 func (t *tx) countWaiting(user string, ids []model.JobID) (n int) {
@@ -143,7 +145,7 @@ const (
 	// the queue.
 	newWork growth = iota
 	// admittedWork is what a job or a schedule needs in order to go on: a driver's application, a profile, a
-	// replacement or a run.
+	// Python lock, a replacement or a run.
 	admittedWork
 )
 

@@ -59,8 +59,8 @@ func (t *tx) handleAttemptExit(d *model.Job, e *model.Executor, before model.Exe
 	switch {
 	case e.State == model.ExecutorExited: // by itself, before a kill could reach it
 		t.endJob(d, succeeded("exit code 0"))
-	case d.Killing && d.ExitCode == exitTimedOut:
-		t.endJob(d, failed(exitTimedOut, d.Reason))
+	case d.Killing && d.ExitCode != exitKilled: // stopJob has failed it
+		t.endJob(d, failed(d.ExitCode, d.Reason))
 	case d.Killing:
 		t.endJob(d, killed(d.Reason))
 	case fillsOften:

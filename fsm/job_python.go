@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
@@ -10,20 +9,30 @@ import (
 // Workers may resolve a job's Python requirements concurrently. The first result in the log becomes the
 // lock of all its processes (ADR 0033).
 
-// lockPython stores the lock that the worker of e proposes, unless it is invalid or e's job has one.
+// lockPython stores the lock that the worker of e proposes, unless it is invalid or e's job has one. If the lock does
+// not fit the user's quota, the job fails, because its worker would otherwise wait for a lock without end.
 func (t *tx) lockPython(e *model.Executor, lock string) {
 	if lock == "" || model.CheckPythonLock(lock) != nil {
 		return
 	}
 	t.editProcess(e) // wakes the worker's session, which responds with the lock that counts
 	j := t.jobOf(e)
-	if j.Spec.Python == nil {
+	isStopping := j.State.Terminal() || j.Killing
+	if j.Spec.Python == nil || j.PythonLock != "" || isStopping {
 		return
 	}
-	if j.PythonLock == "" && j.Spec.Driver == "" {
+	bytes := int64(len(lock))
+	if isScheduledRun(j) {
+		bytes *= 2 // the schedule keeps a copy
+	}
+	if res, ok := t.checkSize(ownerOfJob(j), bytes, admittedWork); !ok {
+		t.stopJob(j, failed(1, "cannot store the versions of the job's Python libraries: "+res.Text))
+		return
+	}
+	if isScheduledRun(j) {
 		t.keepPythonLock(j, lock)
 	}
-	t.editJob(j).PythonLock = cmp.Or(j.PythonLock, lock)
+	t.editJob(j).PythonLock = lock
 }
 
 // requireDriversPython keeps the executors that inherit an environment on workers that can build it.

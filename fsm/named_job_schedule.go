@@ -370,7 +370,7 @@ func (t *tx) advance(j *model.NamedJob, a *replogv1.Advance) {
 func (t *tx) keepPythonLock(r *model.Job, lock string) {
 	key, spec := r.JobKey(), &r.Spec
 	j, ok := t.findSchedule(key)
-	if !ok || spec.ScheduledTime == "" {
+	if !ok {
 		return
 	}
 	s, err := codec.DecodeSubmission(j.Schedule.Submission)

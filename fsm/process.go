@@ -210,7 +210,6 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	if rep.PID > 0 && e.PID != rep.PID {
 		t.editProcess(e).PID = rep.PID
 	}
-	t.lockPython(e, rep.PythonLock)
 	// Progress, such as that of a download, restarts the launch timeout.
 	stillLaunching := rep.State == model.ExecutorLaunching && e.State == rep.State
 	advanced := rep.Progress != 0 && rep.Progress != e.Progress
@@ -218,6 +217,7 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	if progress || e.State.CanBecome(state) {
 		t.moveProcess(e, state, rep.Reason).Progress = rep.Progress
 	}
+	t.lockPython(e, rep.PythonLock) // last, because it can kill e
 }
 
 // Bounds of what a process can have used. They are generous, because they only have to catch corrupt reports.

@@ -238,23 +238,38 @@ func TestQuota_JobsOfAScheduledDriverLeaveTheReserve(t *testing.T) {
 	w.refused(asSubmitter("ann", "certificate", regApp(child)), model.RejectQuota, "three quarters")
 }
 
-// A worker waits for the leader's lock, so refusing one would stall the launch.
-func TestQuota_StoresAPythonLockAboveTheLimitAndChargesIt(t *testing.T) {
+// A worker waits for the leader's lock, so ignoring one would stall the launch.
+func TestQuota_ChargesAPythonLockAndFailsItsJobAboveTheLimit(t *testing.T) {
 	t.Parallel()
-	w, spec := uncheckedWorld(t).withWorkers(1, 8), driverOf(false)
-	spec.Python = model.NewPython("lib", "")
-	id := w.must(submitDriver(spec)).Job
-	w.launch(id, "w1")
+	w, driver, service := newWorld(t).withWorkers(1, 8), driverOf(true), serviceSpec(1)
+	driver.Python, service.Python = model.NewPython("lib", ""), model.NewPython("lib", "")
+	early, late, app := w.must(submitDriver(driver)).Job, w.must(submitDriver(driver)).Job, w.must(regApp(service)).Job
+	w.launch(early, "w1")
+	w.launch(late, "w1")
+	w.placed(app, "w1", 1)
+	before, lock := chargedBytes(w.v()), lockHead+strings.Repeat("lib==1\n", 1000)
+	w.proposesLock(early, 1, lock)
+	if grown := chargedBytes(w.v()) - before; w.driver(early).PythonLock != lock || grown < int64(len(lock)) {
+		t.Errorf("%d bytes are stored and %d are charged, want %d", len(w.driver(early).PythonLock), grown, len(lock))
+	}
+
 	for range 5 {
 		large := serviceSpec(0)
 		large.Files[0].Data = make([]byte, 240<<10)
 		w.must(regApp(large))
 	}
 	w.must(setting(model.SettingUserWaitingSize, "1m"))
-	before, lock := chargedBytes(w.v()), lockHead+strings.Repeat("lib==1\n", 1000)
-	w.proposesLock(id, 1, lock)
-	if grown := chargedBytes(w.v()) - before; w.driver(id).PythonLock != lock || grown < int64(len(lock)) {
-		t.Errorf("%d bytes are stored and %d are charged, want %d", len(w.driver(id).PythonLock), grown, len(lock))
+	w.proposesLock(early, 1, lock)
+	if w.driver(early).Killing {
+		t.Error("a job that already has its lock is being stopped")
+	}
+	w.proposesLock(late, 1, lock)
+	w.report1("w1", stateReport(late, 1, model.ExecutorKilled))
+	w.proposesLock(app, 0, lock)
+	for _, j := range []*model.Job{w.driver(late), w.app(app)} {
+		if j.State != model.JobFailed || j.PythonLock != "" || !strings.Contains(j.Reason, model.SettingUserWaitingSize) {
+			t.Errorf("%s is %s with a lock of %d bytes, want it to fail and name the quota: %s", j.ID, j.State, len(j.PythonLock), j.Reason)
+		}
 	}
 }
 
