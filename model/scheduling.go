@@ -21,6 +21,14 @@ func Wanted(a *Job, profile int) int {
 
 func getsNoProcesses(a *Job) bool { return a.State.Terminal() || a.ContextStopped || a.Replacing }
 
+// NeedsPeer reports whether a drain gives an application one executor of a profile, even if it asks for none. With
+// dynamic allocation, Spark's target is 0 unless tasks wait, even if its executors are in use. A drained executor
+// still needs a peer that takes over its blocks and the next tasks.
+func NeedsPeer(a *Job, profile int) bool {
+	isDrained := a.Draining > 0 && !a.PeerReleased
+	return isDrained && profile == ProfileDefault && a.Spec.Policy().Drain == DrainDecommission
+}
+
 // fullSizeTarget is Wanted for executors that all have the size of their profile.
 func fullSizeTarget(a *Job, profile int) int {
 	target, ok := a.Targets[profile]
@@ -30,10 +38,7 @@ func fullSizeTarget(a *Job, profile int) int {
 	if target == TargetUnlimited {
 		target = MaxExecutors
 	}
-	// With dynamic allocation, Spark's target is 0 unless tasks wait, even if its executors are in use.
-	// A drained executor still needs a peer that takes over its blocks and the next tasks.
-	needsPeer := a.Draining > 0 && !a.PeerReleased
-	if needsPeer && profile == ProfileDefault && a.Spec.Policy().Drain == DrainDecommission {
+	if NeedsPeer(a, profile) {
 		target = max(target, 1)
 	}
 	if c := a.Spec.Completions; c > 0 && profile == ProfileDefault {

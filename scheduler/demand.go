@@ -140,6 +140,8 @@ func targetOf(j *model.Job, profile int) int {
 		return 1
 	case target == model.TargetUnlimited:
 		target = model.MaxExecutors
+	case model.NeedsPeer(j, profile):
+		target = max(target, 1)
 	}
 	if j.Batch != nil {
 		target = min(target, j.Spec.Completions-j.Completed-j.Batch.Failed)

@@ -74,9 +74,9 @@ func DemandOf(job *model.Job, profile int, settings model.Settings) Demand {
 		d.NotBefore = job.Failures[n-1].Tick + cooldownMs(job.Backoff)
 	}
 	atCoreLimit := d.MaxTotalCores < d.GangSize*d.MinCores()
-	// A drain adds an executor to an idle Spark application. That is not worth another job's running work.
-	idle := job.Targets[profile] == 0
-	if job.Quarantined || idle || d.MaxProcesses < 0 || atCoreLimit {
+	// A drain gives an idle Spark application a peer. Any size will do, so it is worth only one claim.
+	hasPeer := job.Targets[profile] == 0 && job.Live[profile]+model.HoldCount(job, profile) > 0
+	if job.Quarantined || hasPeer || d.MaxProcesses < 0 || atCoreLimit {
 		d.MaxProcesses = 0
 	}
 	if d.MaxProcesses == 0 || len(job.Holds) > 0 {

@@ -6,15 +6,16 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-func TestDemandOf_OmitsThePeerThatOnlyADrainWants(t *testing.T) {
-	for target := range 2 {
+func TestDemandOf_ClaimsOnlyOnePeerForADrain(t *testing.T) {
+	for live, want := range []int{1, 0} {
 		job := &model.Job{
 			Spec: model.JobSpec{Kind: model.KindSpark}, State: model.JobRunning, Draining: 1,
-			Profiles: map[int]model.Profile{model.ProfileDefault: {Cores: 1, MemoryMiB: 64}},
-			Targets:  map[int]int{model.ProfileDefault: target},
+			Profiles: map[int]model.Profile{model.ProfileDefault: {Cores: 4, MinCores: 1, MemoryMiB: 4096}},
+			Targets:  map[int]int{model.ProfileDefault: 0},
+			Live:     map[int]int{model.ProfileDefault: live}, LiveCores: live,
 		}
-		if got := DemandOf(job, model.ProfileDefault, model.DefaultSettings()).MaxProcesses; got != target {
-			t.Errorf("Spark asks for %d executors, and may preempt for %d", target, got)
+		if got := DemandOf(job, model.ProfileDefault, model.DefaultSettings()).MaxProcesses; got != want {
+			t.Errorf("with %d peers of one core, it may preempt for %d more, want %d", live, got, want)
 		}
 	}
 }

@@ -335,6 +335,31 @@ func TestSimSpark_DrainReplacesExecutorAboveTarget(t *testing.T) {
 	})
 }
 
+func TestSimSpark_DrainPreemptsForTheReplacementOfAnIdleExecutor(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		sparkCluster(t, c)
+		set(t, c, map[string]string{model.SettingPolicy: "fair", "queue.other.exists": "true"})
+		small := message.Profile{Cores: 1, MemoryMiB: 128}
+		idle := startSparkDriver(t, c, sparktest.App{Name: "notebook", Dynamic: true, Profile: small}, c.Masters()...)
+		defer idle.close()
+		app := idle.awaitApp(time.Second)
+		idle.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
+		refs := c.Running(app, 1, 5*time.Second)
+		e, _ := c.View().Executor(refs[0])
+		idle.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 0}))
+		c.Running(c.Submit(queued("backfill", "other", 3)), 3, 5*time.Second)
+
+		drain := api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{string(e.Worker)}}}
+		if _, err := c.Client().DrainWorkers(t.Context(), drain); err != nil {
+			t.Fatal(err)
+		}
+		idle.await(30*time.Second, "ExecutorUpdated", "id", 1, "state", "RUNNING")
+		if _, err := c.Client().UndrainWorkers(t.Context(), drain.Workers); err != nil { // the backfill has nowhere to go
+			t.Fatal(err)
+		}
+	})
+}
+
 // Spark blames the running tasks for an exit with any code but 56, and for a disconnect that it gets
 // no explanation for within 5 s. With a host in the update, it forgets the host's shuffle output.
 func TestSimSpark_StopsDoNotCountAgainstTasks(t *testing.T) {
