@@ -152,6 +152,22 @@ func TestLacks_NamesOnlyWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestWithoutUV_NamesTheLiveSparkWorkersThatLackIt(t *testing.T) {
+	spark, both := map[string]string{model.SparkLabelAny: "4.1"}, map[string]string{model.SparkLabelAny: "4.1", model.CapabilityPython: "true"}
+	workers := []api.WorkerView{
+		{Name: "complete", State: model.WorkerAlive, Labels: both},
+		{Name: "batch", State: model.WorkerAlive},
+		{Name: "dead", State: model.WorkerDead, Labels: spark},
+	}
+	if got := WithoutUV(workers); got != "" {
+		t.Errorf("got %q, want no note", got)
+	}
+	workers = append(workers, api.WorkerView{Name: "bare", State: model.WorkerAlive, Labels: spark})
+	if got := WithoutUV(workers); !strings.Contains(got, "cannot run on bare: install uv") {
+		t.Errorf("got %q, want the worker and the fix", got)
+	}
+}
+
 func TestShortlist_KeepsWhatListDescribes(t *testing.T) {
 	r := newRig()
 	r.Jobs = make([]api.JobView, MaxStatusJobs)

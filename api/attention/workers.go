@@ -146,6 +146,24 @@ func Lacks(w *api.WorkerView) []Lack {
 	return out
 }
 
+// WithoutUV returns a note if workers that have Spark lack uv, or else "". They need no attention until somebody sends
+// Python dependencies, but an operator should not have to learn it from that job.
+func WithoutUV(workers []api.WorkerView) string {
+	var names []string
+	for i := range workers {
+		w := &workers[i]
+		hasSpark := w.Labels[model.SparkLabelAny] != ""
+		if hasSpark && !w.State.Gone() && w.Labels[model.CapabilityPython] == "" {
+			names = append(names, cmp.Or(w.Name, w.Hostname))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("jobs with Python dependencies cannot run on %s: %s",
+		model.JoinFirst(names, MaxPerKind), model.Capabilities()[model.CapabilityPython])
+}
+
 // OwnLabels returns the labels that an operator has given a worker, as sorted NAME=VALUE.
 func OwnLabels(w *api.WorkerView) []string {
 	var out []string

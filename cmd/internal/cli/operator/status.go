@@ -131,8 +131,10 @@ func statusTable(w io.Writer, v StatusView) error {
 	if err := mastersTable(w, v.Masters); err != nil {
 		return err
 	}
-	if text := attention.QuorumWarning(&v.ClusterView); text != "" {
-		cmdutil.Paragraph(w, "Note: ", text)
+	for _, text := range []string{attention.QuorumWarning(&v.ClusterView), attention.WithoutUV(v.Workers)} {
+		if text != "" {
+			cmdutil.Paragraph(w, "Note: ", safetext.Line(text))
+		}
 	}
 	_, _ = fmt.Fprintln(w)
 	return printJobs(w, v)
