@@ -26,14 +26,6 @@ jobs:
           cache: false # a release must not depend on what other runs have cached
       - run: make -C deploy release
       - run: make test
-      # This step must follow the packages, because their target empties dist/.
-      - name: Build and archive the documentation site
-        run: |
-          make site
-          cd dist
-          name=hearth_${TAG#v}_docs
-          tar -czf "$name.tar.gz" --owner=0 --group=0 --transform "s/^site/$name/" site
-          sha256sum "$name.tar.gz" >>SHA256SUMS
       - uses: actions/upload-artifact@v4
         with:
           name: release
@@ -43,9 +35,25 @@ jobs:
             dist/SHA256SUMS
             dist/NOTES.md
 
+  # The documentation tools come from PyPI, so they run where they cannot change the packages or their checksums.
+  site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make site
+      - run: tar -czf site.tar.gz -C dist --owner=0 --group=0 --transform "s/^site/hearth_${TAG#v}_docs/" site
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site
+          if-no-files-found: error
+          path: site.tar.gz
+
   # Only this job may write to the repository, and it runs none of the project's code.
   draft:
-    needs: build
+    needs: [build, site]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -54,7 +62,16 @@ jobs:
       - uses: actions/download-artifact@v4
         with:
           name: release
+      - uses: actions/download-artifact@v4
+        with:
+          name: site
+          path: site # so that it replaces none of the other files
       - run: sha256sum --check SHA256SUMS
+      - name: Add the documentation site
+        run: |
+          archive=hearth_${TAG#v}_docs.tar.gz
+          cp site/site.tar.gz "$archive"
+          sha256sum "$archive" >>SHA256SUMS
       - run: gh release create "$TAG" --draft --verify-tag --title "Hearth ${TAG#v}" --notes-file NOTES.md hearth* SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}
