@@ -126,14 +126,15 @@ func checkEarlySignIns(now, backup *View) error {
 		known, isKnown := backup.Settings().IdentityOf(id.Issuer, id.Subject)
 		switch {
 		case id.Linked, isKnown && known.User == id.User:
-		case isKnown:
-			return fmt.Errorf("%w: %s has signed in to this cluster, but the backup knows that person as %s: "+
-				"first run `hearth user remove %[2]s`", model.ErrRejected, id.User, known.User)
 		case old.nameWasUsed(id.User):
 			return fmt.Errorf("%w: somebody has signed in to this cluster as %s, and the backup has a user of that name: "+
-				"if they are the same person, run `hearth user link %[2]s`; otherwise rebuild the cluster and restore "+
+				"if they are the same person, run `hearth user link %[2]s`; otherwise reinstall the hosts and restore "+
 				"before you turn on single sign-on, or run `hearth user remove %[2]s`, which also drops that user's "+
 				"jobs and schedules from the restore", model.ErrRejected, id.User)
+		case isKnown:
+			return fmt.Errorf("%w: %s has signed in to this cluster, but the backup knows that person as %s: "+
+				"run `hearth user link %[2]s` to keep the new name, or `hearth user remove %[2]s` to get the old one back",
+				model.ErrRejected, id.User, known.User)
 		}
 	}
 	return nil

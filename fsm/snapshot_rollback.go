@@ -107,8 +107,8 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 // mergeSecrets keeps every change that users have made in this cluster. The other secrets follow the newest backup
 // of the predecessor, because an operator cannot create them again, unlike tokens and groups.
 //
-// Only the first such backup brings tokens and groups. A later one therefore brings no secret that they could give to
-// the wrong person: neither that of a group, nor that of a user whom only one of the clusters has removed.
+// Only the first such backup brings tokens and groups, so those may include people who have left since. A later backup
+// therefore brings no secret of a group, or of a user whom only one of the clusters has removed.
 func (t *tx) mergeSecrets(now, backup *View) {
 	again, seen := t.meta.predecessor == now.Predecessor(), uint64(0)
 	if again {
