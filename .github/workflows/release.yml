@@ -14,6 +14,8 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 90 # four platforms and the tests, without a build cache
+    outputs:
+      digest: ${{ steps.digest.outputs.value }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -26,6 +28,9 @@ jobs:
           cache: false # a release must not depend on what other runs have cached
       - run: make -C deploy release
       - run: make test
+      # Any job of this run can replace an artifact, but not another job's output.
+      - id: digest
+        run: echo "value=$(cat dist/SHA256SUMS dist/NOTES.md | sha256sum)" >>"$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@v4
         with:
           name: release
@@ -66,7 +71,12 @@ jobs:
         with:
           name: site
           path: site # so that it replaces none of the other files
-      - run: sha256sum --check SHA256SUMS
+      - name: Check that the files are those that were built
+        env:
+          DIGEST: ${{ needs.build.outputs.digest }}
+        run: |
+          test "$(cat SHA256SUMS NOTES.md | sha256sum)" = "$DIGEST"
+          sha256sum hearth* | sort | cmp - <(sort SHA256SUMS)
       - name: Add the documentation site
         run: |
           archive=hearth_${TAG#v}_docs.tar.gz
