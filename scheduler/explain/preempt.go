@@ -83,7 +83,7 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	case d.NotBefore > x.v.Tick():
 		return no("the job cannot preempt for another " + seconds(d.NotBefore-x.v.Tick()) + " after repeated failures")
 	case d.MaxProcesses == 0:
-		return nil // its own limit or quarantine is among the reasons
+		return nil // its own limit or quarantine is among the reasons, or it already has a peer for a drain
 	}
 	p := x.prospectOf(j, d)
 	if !p.ok {
