@@ -32,8 +32,8 @@ type Why struct {
 	Live        int         `json:"live"`   // live executors
 	Cores       int         `json:"cores"`  // granted
 	SubmittedAt string      `json:"submitted_at"`
-	// AgeMs is the wait time since submission or since the latest executor or attempt was lost. It
-	// is 0 if not waiting.
+	// AgeMs is the wait time since the submission, the latest request for more executors, or the latest loss of an
+	// executor or attempt. It is 0 if not waiting.
 	AgeMs int64 `json:"age_ms"`
 	// Position is the 1-based place among all waiting jobs, in scheduling order. It is 0 if not waiting.
 	Position int `json:"position"`

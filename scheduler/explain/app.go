@@ -185,10 +185,10 @@ func totals(a *model.Job) (wanted, live int) {
 	return wanted, live
 }
 
-// waitingSince returns the tick of the submission or the latest tick at which an executor stopped
-// being live.
+// waitingSince returns the latest tick at which the application was submitted, asked for more executors, or lost one.
+// A notebook that has been idle for an hour has not waited for that hour.
 func (x *Explainer) waitingSince(a *model.Job) int64 {
-	since := model.WaitingSince(a)
+	since := max(model.WaitingSince(a), a.RaisedTick)
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		if !e.State.Live() {
 			since = max(since, e.StateTick)

@@ -548,6 +548,16 @@ func TestExplain_CoversAllCodes(t *testing.T) {
 	}
 }
 
+func TestExplain_AgeExcludesTheTimeWithoutDemand(t *testing.T) {
+	t.Parallel()
+	s := newState()
+	a := s.app("a", 1, 1, 1024)
+	a.SubmittedTick, a.RaisedTick = s.tick-60_000, s.tick-2000
+	if v := explain(t, s, "a", Options{}); !v.Waiting || v.AgeMs != 2000 {
+		t.Errorf("waiting %t for %d ms, want for 2000", v.Waiting, v.AgeMs)
+	}
+}
+
 func TestExplain_AgeStartsAtDecommission(t *testing.T) {
 	t.Parallel()
 	s := newState()
