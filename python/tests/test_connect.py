@@ -27,6 +27,14 @@ def test_connect_neither_uses_nor_changes_the_saved_properties(cluster):
     assert [s["properties"] for s in servers if s["default"]] == [["spark.executorEnv.HEARTH_SPARK_VERSION=4.1"]]
 
 
+def test_connect_warns_once_of_a_file_that_it_leaves_out(cluster, tmp_path, caplog):
+    write(tmp_path, "A=1", "shop.py", ".env")
+    for _ in range(2):
+        with pytest.raises(hearth_spark.HearthError, match="Spark"):
+            hearth_spark.connect(project=tmp_path)
+    assert caplog.text.count("not sending .env") == 1
+
+
 def write(directory, text, *names):
     for name in names:
         (directory / name).parent.mkdir(parents=True, exist_ok=True)

@@ -21,6 +21,8 @@ WARNING_PREFIX = PREFIX + "warning: "
 ERROR_PREFIX = '{"error":'
 STOP_SECONDS = 5
 
+_connect_warnings: set[str] = set()
+
 
 @functools.cache
 def binary() -> Path:
@@ -125,7 +127,7 @@ def call(command: str, *args: str, env: Mapping[str, str] | None = None) -> Any:
         for line in process.stderr:
             last_line = line.rstrip("\n")
             if line.startswith(WARNING_PREFIX):
-                log.warning("%s", last_line.removeprefix(WARNING_PREFIX))
+                _warn(command, last_line.removeprefix(WARNING_PREFIX))
             elif not line.startswith(ERROR_PREFIX):
                 log.info("%s", last_line.removeprefix(PREFIX))
         exit_code = process.wait()
@@ -134,6 +136,15 @@ def call(command: str, *args: str, env: Mapping[str, str] | None = None) -> Any:
     if not output:
         raise error(exit_code, last_line)
     return json.loads(output)
+
+
+def _warn(command: str, message: str) -> None:
+    """Logs a warning. A notebook calls connect() after every edit, so it gets each of those warnings only once."""
+    if command == "spark connect start":
+        if message in _connect_warnings:
+            return
+        _connect_warnings.add(message)
+    log.warning("%s", message)
 
 
 def error(exit_code: int, last_line: str) -> Exception:

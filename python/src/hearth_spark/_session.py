@@ -200,7 +200,8 @@ class Session:
         _sessions.pop(self.spark, None)
         with self._watchdog:
             self._watchdog.kill()
-        vars(self.spark.client).pop("_handle_error", None)
+        for hook in "_handle_error", "_execute_and_fetch":  # PySpark uses even a closed client when Python exits
+            vars(self.spark.client).pop(hook, None)
         if not self.spark.is_stopped:
             _release(self.spark.client)
         self.spark.release_session_on_close = False
