@@ -38,14 +38,18 @@ soak: build netns-tools ## run under packet loss and CPU load; needs root (SOAK=
 # with an extra feature level.
 UPGRADE_FROM ?=
 PREVIOUS     := $(CACHE)/previous
+NEWER        := $(CACHE)/newer/hearth
 
-upgrade: E2E_BINARY = $(PREVIOUS)/newer
-upgrade: ## upgrade and roll back under load (UPGRADE_FROM=tag, SECURE=1)
+.PHONY: newer
+newer:
+	$(GO) build -tags testlevel -o $(NEWER) ./cmd/hearth
+
+upgrade: E2E_BINARY = $(NEWER)
+upgrade: newer ## upgrade and roll back under load (UPGRADE_FROM=tag, SECURE=1)
 	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
 	$(if $(UPGRADE_FROM),git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src)
 	$(GO) -C $(if $(UPGRADE_FROM),$(PREVIOUS)/src,.) build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
 	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
-	$(GO) build -tags testlevel -o $(E2E_BINARY) ./cmd/hearth
 	HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_)
 
 VM       := $(CACHE)/vm
@@ -64,7 +68,7 @@ ANSIBLE      := $(CACHE)/ansible
 ANSIBLE_BIN  := $(CACHE)/tools/python/ansible/bin
 # The release that docs/operators/ansible.md adds.
 ANSIBLE_SECOND_SPARK := 4.3.0
-ANSIBLE_TEST  = HEARTH_E2E_ANSIBLE=$(ANSIBLE) $(E2E_TEST) -v -vet=off -exec $(ROOT)/tools/isolate.sh
+ANSIBLE_TEST  = HEARTH_E2E_ANSIBLE=$(ANSIBLE) $(E2E_TEST) $(call timeout,90m) -v -vet=off -exec $(ROOT)/tools/isolate.sh
 
 $(ANSIBLE)/root: ansible/image.sh
 	@$(call need,mmdebstrap,mmdebstrap)
@@ -126,12 +130,17 @@ spark-long: build spark-tools install-spark $(TOOLS)/gotestsum ## run the others
 	@tools/install-spark.sh $(SPARK_SECOND)
 	@$(MAKE) -C test/e2e --jobs 2 --keep-going spark-lane-1 spark-lane-2
 
+WORKING_DAY := ^TestSparkDeployment_WorkingDay
+
+working-day: build newer rig-tools install-spark $(TOOLS)/gotestsum ## run a team's day on a full cluster; needs root and half an hour
+	@HEARTH_E2E_NEWER=$(NEWER) $(call one_release_test,-run '$(WORKING_DAY)')
+
 # One test keeps about one core busy, so two processes share the tests.
 FIRST_LANE := ^TestSpark(Deployment|Tools)_
 
 .PHONY: spark-lane-1 spark-lane-2
 spark-lane-1:
-	@$(call one_release_test,-run '$(FIRST_LANE)' -skip '$(SPARK_SHORT)')
+	@$(call one_release_test,-run '$(FIRST_LANE)' -skip '$(SPARK_SHORT)|$(WORKING_DAY)')
 
 spark-lane-2:
 	@$(call one_release_test,-run '^TestSpark' -skip '$(FIRST_LANE)|$(SPARK_SHORT)')
