@@ -127,13 +127,13 @@ func checkEarlySignIns(now, backup *View) error {
 		switch {
 		case id.Linked, isKnown && known.User == id.User:
 		case old.nameWasUsed(id.User):
-			return fmt.Errorf("%w: somebody has signed in to this cluster as %s, and the backup has a user of that name: "+
+			return fmt.Errorf("%w: somebody has signed in here as %s, and the backup has a user of that name: "+
 				"if they are the same person, run `hearth user link %[2]s`; otherwise reinstall the hosts and restore "+
 				"before you turn on single sign-on, or run `hearth user remove %[2]s`, which also drops that user's "+
 				"jobs and schedules from the restore", model.ErrRejected, id.User)
 		case isKnown:
 			return fmt.Errorf("%w: %s has signed in to this cluster, but the backup knows that person as %s: "+
-				"run `hearth user link %[2]s` to keep the new name, or `hearth user remove %[2]s` to get the old one back",
+				"run `hearth user link %[2]s` to keep the new name, or `hearth user remove %[2]s` for the old one",
 				model.ErrRejected, id.User, known.User)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
@@ -93,7 +92,7 @@ func (d Diagnoser) forMasters(ref model.ExecutorRef, dir string, f diagnose.Find
 	if safe.Quote == quote {
 		return safe
 	}
-	file := filepath.Join(dir, lineFiles[api.LogWithheldError])
+	file := filepath.Join(dir, withheldErrorFile)
 	_ = jobfile.Replace(d.Dir.Root(), file, []byte(quote)) // on a full disk, the reason still points to the log
 	safe.Quote = f.Withheld(ref.String())
 	return safe

@@ -10,18 +10,22 @@ import (
 	"github.com/hearthd/hearth/workerd/jobfile"
 )
 
-// lineFiles has the file of each stream of one line, in the process's directory.
-var lineFiles = map[api.LogStream]string{
-	api.LogProgress:      ".hearth-progress", // written by HearthProgress.java
-	api.LogWithheldError: ".hearth-withheld-error",
-}
-
-const maxLineBytes = 4 << 10
+const (
+	// progressFile is where HearthProgress.java keeps its line, in the driver's directory.
+	progressFile = ".hearth-progress"
+	// withheldErrorFile is in the directory of a process that has secrets and has failed.
+	withheldErrorFile = ".hearth-withheld-error"
+	maxLineBytes      = 4 << 10
+)
 
 // readLine returns a stream of one line of the process in dir, or "" if it has none. The job controls the file, so
 // the result is cut to one short line without control characters.
 func readLine(w jobfile.Tree, dir string, stream api.LogStream) string {
-	f, _, err := jobfile.OpenRegular(w.Root(), filepath.Join(dir, lineFiles[stream]))
+	name := progressFile
+	if stream == api.LogWithheldError {
+		name = withheldErrorFile
+	}
+	f, _, err := jobfile.OpenRegular(w.Root(), filepath.Join(dir, name))
 	if err != nil {
 		return ""
 	}

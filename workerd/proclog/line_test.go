@@ -29,7 +29,7 @@ func TestLogReader_ProgressIsOneSafeLine(t *testing.T) {
 		"missing": {func(string) error { return nil }, ""},
 	} {
 		w := testWorkDir(t)
-		if err := tc.create(filepath.Join(logFiles(t, w, map[string]string{"other": "private"}), lineFiles[api.LogProgress])); err != nil {
+		if err := tc.create(filepath.Join(logFiles(t, w, map[string]string{"other": "private"}), progressFile)); err != nil {
 			t.Fatal(err)
 		}
 		got, req := "", api.LogRequest{Ref: ref(0), Stream: api.LogProgress, Follow: true}

@@ -128,7 +128,8 @@ func (in *installer) currentToRecord() map[tlsconf.Role]time.Time {
 
 // hasUnappliedFiles reports whether a file that the daemon reads at its start has changed since then.
 func (in *installer) hasUnappliedFiles(role tlsconf.Role) bool {
-	return slices.ContainsFunc(in.files, func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) })
+	changed := func(f file) bool { return f.role == role && f.readAtStart() && in.unapplied(f) }
+	return slices.ContainsFunc(in.files, changed)
 }
 
 // needsRestart reports whether a running daemon has an old binary or old settings. A member of the cluster learns the
