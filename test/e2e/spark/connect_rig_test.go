@@ -50,16 +50,29 @@ func (r *rig) withConnect(t *testing.T, conf e2e.SparkConf) *rig {
 	return r
 }
 
-func (r *rig) connectClient(t *testing.T, user, options string) *e2e.SparkDriver {
+func (r *rig) connectClient(t *testing.T, user string) *e2e.SparkDriver {
 	t.Helper()
-	return r.connectClientIn(t, e2e.ConnectPython(t), user, options)
+	return r.connectClientIn(t, e2e.ConnectPython(t), user)
 }
 
-func (r *rig) connectClientIn(t *testing.T, python, user, options string) *e2e.SparkDriver {
+func (r *rig) connectClientIn(t *testing.T, python, user string) *e2e.SparkDriver {
 	t.Helper()
 	s, token := r.spark(), e2e.ReadToken(t, r.client.path("/home/"+user+"/token")).Reveal()
 	s.Wrapper = append(r.client.as(user), "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=ca.pem")
-	return s.StartConnectClientIn(t, python, "sc://"+mastersName+":15002/;token="+token+options)
+	return s.StartConnectClientIn(t, python, "sc://"+mastersName+":15002/;token="+token)
+}
+
+// packageClient is connectClient for a session from hearth_spark.connect.
+func (r *rig) packageClient(t *testing.T, user string) *e2e.SparkDriver {
+	t.Helper()
+	s := r.spark()
+	install := e2e.WheelScript(t, r.shared, "connect") + matchClient(s.Version, rigSparkHome(s))
+	e2e.StartLogged(t, "pip", nil, append(r.client.as(user), "bash", "-euc", install)...).Succeed(t)
+	d := s.StartSnippets(t, func(script ...string) *e2e.LoggedProcess {
+		return e2e.StartLogged(t, "notebook", nil, slices.Concat(r.client.as(user), []string{"venv/bin/python"}, script)...)
+	})
+	d.Eval(t, "import hearth_spark; spark = hearth_spark.connect()")
+	return d
 }
 
 // carrier returns the master through which all clients are connected.
@@ -117,8 +130,7 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}, smallWorkers: true}).withConnect(t, conf)
 		r.operate(t, "settings", "set", "preempt_after=1s", "preempt_grace=1s")
 		r.operate(t, "worker", "drain", "host1", "host2")
-		// Bob has the client's default keepalive.
-		a, b := r.connectClient(t, ann, ";grpc_keepalive_time_ms=10000;grpc_keepalive_timeout_ms=5000"), r.connectClient(t, bob, "")
+		a, b := r.packageClient(t, ann), r.connectClient(t, bob)
 
 		gate := r.tempDir(t)
 		a.Send(t, fmt.Sprintf(gatedQuery, gate))
@@ -144,18 +156,19 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 
 		a.Eval(t, `spark.range(1).createTempView("a"); spark.range(1).createGlobalTempView("ga")`)
 		b.Eval(t, `spark.range(1).createTempView("b"); spark.range(1).createGlobalTempView("gb")`)
+		const views = `sorted(row.viewName for row in spark.sql("SHOW VIEWS IN global_temp").collect())`
+		b.Want(t, views, `["b","gb"]`)
+
+		// Bob's client would hang, because PySpark 4.1 sends no keepalive pings by itself.
 		gate = r.tempDir(t)
 		a.Send(t, fmt.Sprintf(gatedQuery, gate))
-		b.Send(t, fmt.Sprintf(gatedQuery, gate))
-		awaitTasks(t, gate, 2)
+		awaitTasks(t, gate, 1)
 		second.PowerOff(t)
-		openGate(t, gate, a, b)
-		if got := awaitTasks(t, gate, 0); len(got) != 4 {
-			t.Errorf("got tasks %q, want four", got)
+		openGate(t, gate, a)
+		if got := awaitTasks(t, gate, 0); len(got) != 2 {
+			t.Errorf("got tasks %q, want two", got)
 		}
-		const views = `sorted(row.viewName for row in spark.sql("SHOW VIEWS IN global_temp").collect())`
 		a.Want(t, views, `["a","ga"]`)
-		b.Want(t, views, `["b","gb"]`)
 		wantOnlyProxy(t, r, a)
 	})
 }
@@ -212,7 +225,7 @@ func TestSparkDeployment_ConnectDrain(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newConnectRig(t, s, quickServers(t))
 		r.operate(t, "worker", "drain", "host1", "host2")
-		client, gate := r.connectClient(t, ann, ""), r.tempDir(t)
+		client, gate := r.connectClient(t, ann), r.tempDir(t)
 		client.Send(t, fmt.Sprintf(gatedQuery, gate))
 		awaitTasks(t, gate, 1)
 		old := r.connectServer(t)
@@ -236,7 +249,7 @@ func TestSparkDeployment_ConnectTablesAndModels(t *testing.T) {
 		conf := quickServers(t)
 		conf["spark.hearth.driver.require"], conf["spark.executorEnv.HEARTH_REQUIRE"] = "host=host3", "host=host2"
 		r := newConnectRig(t, s, conf)
-		unconfigured := r.connectClient(t, ann, "")
+		unconfigured := r.connectClient(t, ann)
 		unconfigured.Want(t, `spark.range(3).write.saveAsTable("t"); spark.table("t").count()`, "3")
 		unconfigured.Want(t, `spark.range(3).write.parquet("relative"); spark.read.parquet("relative").count()`, "3")
 		wantTraceback(t, unconfigured, `spark.range(3).write.csv("/tmp/unshared")`, "use a relative path")
@@ -248,7 +261,7 @@ func TestSparkDeployment_ConnectTablesAndModels(t *testing.T) {
 		r.client.write(t, "/etc/tables.conf", strings.ReplaceAll(guide, "/shared/warehouse", shared))
 		for _, user := range []string{ann, bob} {
 			r.client.shell(t, user, "hearth spark connect restart --properties-file /etc/tables.conf")
-			client := r.connectClient(t, user, "")
+			client := r.connectClient(t, user)
 			client.Want(t, fmt.Sprintf(`spark.sql("SELECT '%s' AS name").write.saveAsTable("t")
 from pyspark.ml.feature import StringIndexer
 StringIndexer(inputCol="name", outputCol="index").fit(spark.table("t")).labels`, user), `["`+user+`"]`)

@@ -125,7 +125,7 @@ func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 	g.asOperator(t, g.block(t, "Describe the catalog", "sh"))
 	g.wantOutput(t, "hearth spark connect start", `^hearth: executors get .*\nyour Spark Connect server is driver-\S+\n$`) // and no warning
 	r.startS3(t, "lake")
-	notebook := r.connectClientIn(t, filepath.Join(env, "bin/python"), ann, "")
+	notebook := r.connectClientIn(t, filepath.Join(env, "bin/python"), ann)
 	notebook.Eval(t, g.block(t, "Save a table", "python")+"None")
 	notebook.Want(t, `sorted(spark.table("shop.orders").collect())`, `[[1,"ada",30],[2,"bo",5],[3,"ada",12]]`)
 

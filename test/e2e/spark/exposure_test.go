@@ -116,7 +116,7 @@ func (x *exposure) startWork(t *testing.T) {
 	x.clientMode = start("client mode", x.spark().Home+"/bin/spark-submit"+common+
 		"host1 -c spark.shuffle.service.enabled=true --driver-class-path lib.jar --driver-java-options -Dmine "+script+" "+argCanary)
 	if !strings.HasPrefix(x.version, "3.") {
-		x.connectClient(t, ann, "").Want(t, `spark.addArtifact("creds.conf", file=True); spark.addArtifact("helper.py", pyfile=True)
+		x.connectClient(t, ann).Want(t, `spark.addArtifact("creds.conf", file=True); spark.addArtifact("helper.py", pyfile=True)
 spark.addArtifact("lib.jar"); spark.addArtifact("env.tgz#env", archive=True); spark.conf.set("spark.db.url", "`+inputCanary+`")
 from pyspark.sql.functions import lit, udf
 spark.range(1).select(udf(lambda s: s == __import__("helper").SECRET, "boolean", useArrow=False)(lit("`+inputCanary+`"))).first()[0]`, "true")

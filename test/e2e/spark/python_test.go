@@ -90,12 +90,12 @@ func TestSparkDeployment_PythonConnect(t *testing.T) {
 		r, clients := newPythonRig(t, s), map[string]*e2e.SparkDriver{}
 		gate := r.tempDir(t)
 		r.client.shell(t, ann, "echo nmupy >r.txt; hearth spark connect restart --requirements r.txt")
-		wantTraceback(t, r.connectClient(t, ann, ""), smallQuery, "nmupy was not found")
+		wantTraceback(t, r.connectClient(t, ann), smallQuery, "nmupy was not found")
 		r.client.shell(t, ann, "echo 'numpy<2.3' >r.txt; hearth spark connect restart --requirements r.txt; hearth spark connect stop")
 		r.client.shell(t, bob, fmt.Sprintf("echo numpy | %s pip compile --no-index -f %s -o pylock.toml -\n"+
 			"hearth spark connect restart --requirements pylock.toml", e2e.UV(t), e2e.PythonWheels(t)))
 		for _, user := range []string{bob, ann} {
-			clients[user] = r.connectClient(t, user, "")
+			clients[user] = r.connectClient(t, user)
 			clients[user].Send(t, fmt.Sprintf(numpyQuery, gate)+"query()")
 		}
 		r.loseExecutors(t, gate)

@@ -104,7 +104,7 @@ func TestSparkDeployment_Secrets(t *testing.T) {
 		).AwaitLog(t, `(?s)length \[17\] False.*exited 0`) // only the executor has the secret
 		if !strings.HasPrefix(s.Version, "3.") {
 			r.client.shell(t, ann, "hearth spark connect restart"+flags)
-			notebook := r.connectClient(t, ann, "")
+			notebook := r.connectClient(t, ann)
 			notebook.Want(t, `from pyspark.sql.functions import udf
 spark.table("shop.public.orders").toDF("n").select(udf(lambda n: n + len(os.environ["DB"]), "long", useArrow=False)("n")).first()[0]`, "59")
 			r.client.shell(t, ann, "hearth spark connect stop")
