@@ -3,11 +3,11 @@
 package spark
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -83,7 +83,7 @@ func TestSparkDefaults_SmallHeapBorrows(t *testing.T) {
 		c := newLargeCluster(t, s)
 		submit := []string{e2e.Binary, "spark", "submit", "--follow", "-c", "spark.executor.memory=1g"}
 		job := "skewed"
-		if strings.HasPrefix(s.Version, "3.") { // it needs more than the 4 GiB to which the heap may grow
+		if release.Compare(s.Version, "4.3") < 0 { // these need all of the 4 GiB to which the heap may grow, or more
 			job = "less_skewed"
 		}
 		finishHeapJobs(t, c.Env(c.MasterList), submit, job)

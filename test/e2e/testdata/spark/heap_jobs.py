@@ -40,7 +40,7 @@ def skewed(spark, _out):
 
 
 def less_skewed(spark, _out):
-    """Collects one group of 300 MB, which does not fit into 1 GiB on Spark 3."""
+    """Collects one group of 300 MB, which does not fit into 1 GiB on Spark 3.5 or 4.1."""
     collect_groups(spark, groups=1, megabytes=300)
 
 
