@@ -38,9 +38,10 @@ func Alternate(ctx context.Context, n int, a, b Measure) (Pairs, error) {
 }
 
 // Ratio returns the median of A/B and its confidence interval.
-func (p Pairs) Ratio() Interval { return MedianInterval(p.ratios()) }
+func (p Pairs) Ratio() Interval { return MedianInterval(p.Ratios()) }
 
-func (p Pairs) ratios() []float64 {
+// Ratios returns A/B for each pair.
+func (p Pairs) Ratios() []float64 {
 	ratios := make([]float64, 0, len(p.A))
 	for i := range min(len(p.A), len(p.B)) {
 		ratios = append(ratios, p.A[i]/p.B[i])

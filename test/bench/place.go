@@ -175,7 +175,7 @@ func (p *place) compare(ctx context.Context, s shape) error {
 	if s.hasTarget {
 		p.report.AtLeast(claim, got.Ratio(), placeOverPuts)
 	} else {
-		p.report.Figure(claim, "ratio", got.ratios())
+		p.report.Figure(claim, "ratio", got.Ratios())
 	}
 	return nil
 }

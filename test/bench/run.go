@@ -92,7 +92,7 @@ func (b *shellRun) measure(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		b.report.Figure("hearth run / xargs", "ratio", got.ratios())
+		b.report.Figure("hearth run / xargs", "ratio", got.Ratios())
 	}
 	const claim = "hearth run / GNU parallel"
 	if b.cfg.Parallel == "" {
