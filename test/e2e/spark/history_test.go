@@ -344,7 +344,9 @@ const eventLogChoices = `import glob, os, pyspark
 def logs(**chosen):
     props = {"spark.eventLog." + key: value for key, value in chosen.items()}
     with pyspark.SparkContext("local", conf=pyspark.SparkConf().setAll(props.items())) as sc:
-        assert {k: v for k, v in sc._conf.getAll() if "eventLog" in k or "plugins" in k} == props
+        kept = {k: v for k, v in sc._conf.getAll() if "eventLog" in k or "plugins" in k}
+        del kept["spark.plugins.internal.conf.HearthFiles.dir"]  # Spark itself stores what a plugin tells its executors
+        assert kept == props, kept
         return [path.replace(sc.applicationId, "ID") for path in glob.glob(f".*-events/*{sc.applicationId}*")]
 os.mkdir(".own-events")
 assert logs() == logs(compress="true") == [".hearth-events/eventlog_v2_ID"]
