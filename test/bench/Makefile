@@ -1,8 +1,5 @@
 # Run make -C test/bench for a list of targets.
 
-# The release of the published results.
-SPARK_VERSION ?= $(SPARK_NEWEST)
-
 include ../../tools/common.mk
 
 ## The benchmarks of docs/concepts/performance.md. PAIRS=n sets the number of rounds.
@@ -47,7 +44,7 @@ array: build netns-tools ## job arrays, against Slurm; needs root
 	@$(call need,slurmctld slurmd sbatch munged,slurmctld slurmd slurm-client munge)
 	$(GO) run -exec $(ROOT)/tools/isolate.sh $(BENCH) --pairs $(pairs)
 
-scale: build ## 50 to 5,000 workers
+scale: build ## 50 to 2,000 workers
 	$(GO) run $(BENCH) --plot docs/images/scale.svg
 
 TRACE  ?=

@@ -126,7 +126,7 @@ func newScale() *cobra.Command {
 	var conf bench.ScaleConfig
 	cmd := &cobra.Command{Use: "scale", Short: "Measure latency, failover and idle cost as the cluster grows"}
 	cmd.Flags().IntVar(&conf.Real, "real", 100, "number of worker processes; 0 skips that cluster")
-	cmd.Flags().IntSliceVar(&conf.Simulated, "simulated", []int{50, 500, 2000, 5000}, "numbers of simulated workers; the first is the baseline")
+	cmd.Flags().IntSliceVar(&conf.Simulated, "simulated", []int{50, 500, 2000}, "numbers of simulated workers; the first is the baseline")
 	cmd.Flags().DurationVar(&conf.Window, "window", 10*time.Second, "how long to observe the cluster at rest and after the leader is killed")
 	cmd.Flags().StringVar(&conf.Plot, "plot", "", "write an SVG plot of the simulated clusters to this file")
 	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Scale(ctx, conf) })
