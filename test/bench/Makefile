@@ -106,6 +106,9 @@ install-yarn:
 	@$(call need,mvn,maven)
 	@tools/install-yarn.sh $(CACHE)/peers/yarn
 
+# YARN runs with the Hadoop client that this release includes.
+yarn busy memory: SPARK_VERSION = $(SPARK_NEWEST)
+
 yarn: build install-spark install-yarn ## preemption, against YARN
 	@HEARTH_BENCH_YARN=$(CACHE)/peers/yarn HEARTH_BENCH_SPARK=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
 		$(SPARK_TEST) -run '^TestYARN_Benchmark$$'
