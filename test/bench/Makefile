@@ -2,7 +2,7 @@
 
 include ../../tools/common.mk
 
-## The benchmarks of docs/concepts/performance.md. PAIRS=n sets the number of rounds.
+## The benchmarks of docs/concepts/performance.md and RESULTS.md. PAIRS=n sets the number of rounds.
 
 E2E         = ./test/bench/compare
 PACKAGES   ?= ./...
@@ -60,7 +60,7 @@ endif
 
 replay: POLICY = fair
 replay: build build-before ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision plots both in .cache/replay.svg)
-	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see docs/concepts/performance.md" >&2; exit 1; }
+	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see test/bench/RESULTS.md" >&2; exit 1; }
 	$(GO) run $(BENCH) --trace "$(TRACE)" $(if $(BEFORE),--before $(OLD)/hearth --plot $(CACHE)/replay.svg)
 
 spark: build netns-tools install-spark ## against Standalone; needs root (ONLY=job, recovery or relaunch)
