@@ -59,7 +59,7 @@ func limits() census {
 // also show that the census reaches each component.
 func exercised() []string {
 	return []string{
-		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.lastReservedTick",
+		"fsm.state.history", "fsm.state.gone", "outlier.Detector.users", "preempt.Planner.waits",
 		"uploads.Store.files", "fetch.Cache.checks", "series of hearth_user_share",
 		"fsm.state.namedJobs", "model.NamedJob.Events", "model.Schedule.Submission",
 		"model.HistoryRecord.Submission", "series of hearth_job_last_success_timestamp_seconds", "stats.Store.jobs",
