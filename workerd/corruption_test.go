@@ -167,6 +167,8 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 		// Written for each launch and never read back by the worker.
 		"work/app-*/*/.hearth-secret":        nil,
 		"work/app-*/*/hearth-resources.json": nil,
+		// The job can change this record too. An input whose fingerprint is wrong only counts as output.
+		"work/app-*/*/.hearth-inputs": nil,
 		// Never used by a later worker process.
 		"work/app-*/.hearth-artifacts/*": nil,
 	})
