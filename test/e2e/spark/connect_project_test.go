@@ -36,7 +36,7 @@ func TestSparkTools_PytestAndPipelines(t *testing.T) {
 			return e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/"+page), heading, language)
 		}
 		run := func(script string) string { return r.inProject(t, "PATH=~/venv/bin:$PATH\n"+script).Succeed(t) }
-		run(e2e.WheelScript(t, r.shared, "pytest") + matchClient(s.Version, rigSparkHome(s)))
+		run(r.installClient(t, "pytest"))
 		for i, name := range []string{"conftest.py", "test_count.py"} {
 			r.client.write(t, "/home/ann/shop/"+name, blocks("pytest.md", "## Connect before the tests", "python")[i])
 		}

@@ -66,7 +66,7 @@ func (r *rig) connectClientIn(t *testing.T, python, user string) *e2e.SparkDrive
 func (r *rig) packageClient(t *testing.T, user string) *e2e.SparkDriver {
 	t.Helper()
 	s := r.spark()
-	install := e2e.WheelScript(t, r.shared, "connect") + matchClient(s.Version, rigSparkHome(s))
+	install := r.installClient(t, "connect")
 	e2e.StartLogged(t, "pip", nil, append(r.client.as(user), "bash", "-euc", install)...).Succeed(t)
 	d := s.StartSnippets(t, func(script ...string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, "notebook", nil, slices.Concat(r.client.as(user), []string{"venv/bin/python"}, script)...)

@@ -40,7 +40,7 @@ func TestSparkConnect_NotebookContinuesAfterANewLogin(t *testing.T) {
 			r.client.shell(t, ann, "hearth login --token-file token")
 		}
 		r.client.write(t, "/etc/cells.py", fmt.Sprintf(weeklyLogin, fmt.Sprintf(gatedQuery, gate)))
-		notebook := r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+matchClient(s.Version, rigSparkHome(s))+"~/venv/bin/python /etc/cells.py")
+		notebook := r.inProject(t, r.installClient(t, "connect")+"~/venv/bin/python /etc/cells.py")
 		next := func() {
 			if _, err := io.WriteString(notebook.Stdin, "\n"); err != nil {
 				t.Fatal(err)

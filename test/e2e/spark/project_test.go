@@ -106,7 +106,7 @@ spark.read.parquet("out/old").write.parquet("out/old2")
 spark.read.parquet("out/old2").write.parquet("out/old", "append")
 os.system("echo out >.gitignore")
 print("left out", hearth_spark.connect(project=".").read.parquet("out/old").count())`)
-		out := r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+matchClient(s.Version, rigSparkHome(s))+untidyProject+
+		out := r.inProject(t, r.installClient(t, "connect")+untidyProject+
 			"~/venv/bin/python /etc/cell.py 2>&1").Succeed(t)
 		wantMatches(t, out, `(?s)overwrite 2 2\n.*append 4 4\n.*overwrite 2 2\n.*relative 2 True\n`,
 			"data/days was not sent", "left out 4\n")
@@ -127,7 +127,7 @@ from rules import money
 "total " + str(sum(int(row[0]) for row in rows))`))
 		r.client.write(t, "/etc/failing.ipynb", notebookOf(`import hearth_spark
 raise ValueError(hearth_spark.connect().read.text("../data/orders/2026.csv").count())`))
-		r.inProject(t, e2e.WheelScript(t, r.shared, "jupyter")+matchClient(s.Version, rigSparkHome(s))+untidyProject+
+		r.inProject(t, r.installClient(t, "jupyter")+untidyProject+
 			"cp /etc/report.ipynb .; cp /etc/failing.ipynb jobs").Succeed(t)
 
 		wantMatches(t, r.inProject(t, "~/venv/bin/python -m nbconvert --execute --to notebook --stdout report.ipynb").Succeed(t), "total 9")

@@ -31,6 +31,13 @@ func matchClient(version, sparkHome string) string {
 	return `[[ "$(~/venv/bin/python -c 'import pyspark; print(pyspark.__version__)')" = ` + series + "* ]] || " + linkPySpark(sparkHome)
 }
 
+// installClient is e2e.WheelScript, with a PySpark that matches the rig's first release.
+func (r *rig) installClient(t *testing.T, base string) string {
+	t.Helper()
+	s := r.installs[0]
+	return e2e.WheelScript(t, r.shared, base) + matchClient(s.Version, rigSparkHome(s))
+}
+
 // withUV lets the workers build Python environments, and gives each job one executor.
 func (r *rig) withUV(t *testing.T) *rig {
 	t.Helper()
@@ -89,7 +96,7 @@ print("notebook:", spark.range(0, 1, 1, 1).select(udf(shop.greet)(col("id"))).co
 func TestSparkConnect_TwoNotebooksOfAProject(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newSecretsRig(t, s).withUV(t)
-		r.inProject(t, e2e.WheelScript(t, r.shared, "jupyter")+matchClient(s.Version, rigSparkHome(s))+
+		r.inProject(t, r.installClient(t, "jupyter")+
 			e2e.ProjectScript(t, "poetry")+installProject).Succeed(t)
 		r.client.write(t, "/etc/notebooks.py", e2e.ReadText(t, "testdata/two_notebooks.py"))
 		notebooks := r.inProject(t, "~/venv/bin/python /etc/notebooks.py")
@@ -122,7 +129,7 @@ runpy.run_module(sys.argv[0], run_name="__main__")`)
 		r.client.write(t, "/etc/cell.py", `import hearth_spark
 from pyspark.sql.functions import udf
 hearth_spark.connect().range(0, 1, 1, 1).select(udf(lambda: "it works")()).show()`)
-		out := r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+matchClient(s.Version, rigSparkHome(s))+"~/venv/bin/python /etc/cell.py").Succeed(t)
+		out := r.inProject(t, r.installClient(t, "connect")+"~/venv/bin/python /etc/cell.py").Succeed(t)
 		wantMatches(t, out, "another Python version", "it works")
 	})
 }

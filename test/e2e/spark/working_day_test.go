@@ -101,7 +101,7 @@ func newWorkingDay(t *testing.T, s e2e.SparkInstall) *workingDay {
 		d.client.shell(t, "root", fmt.Sprintf("id %s || useradd -m -U %[1]s; install -m 600 -o %[1]s ~admin/%[1]s.login ~%[1]s", user))
 		d.client.shell(t, user, "hearth login "+user+".login")
 	}
-	client := e2e.WheelScript(t, d.shared, "connect") + matchClient(s.Version, rigSparkHome(s))
+	client := d.installClient(t, "connect")
 	d.inProject(t, client+e2e.ProjectScript(t, "uv")+installProject).Succeed(t)
 	d.client.shell(t, bob, client+"mkdir shop")
 
