@@ -169,6 +169,18 @@ func (c sparkCell) String() string {
 	return text
 }
 
+// totalOfRelease adds up a release's results under all topics.
+func totalOfRelease(version string) sparkCell {
+	var total sparkCell
+	for _, topic := range sparkTopics {
+		cell := sparkResults.cells[[2]string{topic.name, version}]
+		total.passed += cell.passed
+		total.failed += cell.failed
+		total.skipped += cell.skipped
+	}
+	return total
+}
+
 // reportSpark prints the results by capability and by deployment. It fails if releases were selected
 // but no test used one, because go test succeeds when -run matches nothing.
 func reportSpark(out io.Writer) error {
@@ -192,7 +204,7 @@ func reportSpark(out io.Writer) error {
 		fmt.Fprintf(w, "\nSUBMISSION\tSECURITY\tADDRESSES\tEVENT\tSPARK\tTIME\tRESULT\n%s\n", strings.Join(rows, "\n"))
 	}
 	for version := range strings.FieldsSeq(os.Getenv(smokeVariable)) {
-		cell := sparkResults.cells[[2]string{"Releases", version}]
+		cell := totalOfRelease(version)
 		ran += cell.passed + cell.failed
 		fmt.Fprintf(w, "\nsmoke test of %s: %s", version, cell)
 	}
