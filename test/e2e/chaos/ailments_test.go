@@ -35,8 +35,9 @@ func (c *chaosRun) ailments(t *testing.T, round int) {
 	c.sickWorker(t, round)
 	c.checkSurvivors(t)
 	before := c.survivors(t)
-	host, user := c.victim(t, fault{role: aSparkWorker, tieBreaker: round}), c.NewUser(t, fmt.Sprint("hog-", round))
-	defer closeClients(t, user)
+	host := c.victim(t, fault{role: aSparkWorker, tieBreaker: round})
+	user, removeUser := c.userOfRound(t, "hog", round)
+	defer removeUser()
 	// It writes more than the volume holds, because the worker first frees what terminated executors have left.
 	hogs := map[string]string{"filled the volume": "for i in $(seq 260); do head -c 2M /dev/zero >>f; sleep 0.05; done; sleep 60"}
 	if host.Wrapper == nil {
@@ -63,16 +64,6 @@ func (c *chaosRun) ailments(t *testing.T, round int) {
 		t.Errorf("the hogs' neighbors were restarted (-before +after):\n%s", diff)
 	}
 	c.awaitRecovery(t)
-}
-
-// closeClients closes a round's clients. The leak check would count their connections against the masters.
-func closeClients(t *testing.T, clients ...*client.Client) {
-	t.Helper()
-	for _, cl := range clients {
-		if err := cl.Close(); err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 // survivors returns the processes of the long-running applications, and the attempts of the drivers.
@@ -110,8 +101,11 @@ func submitJob(t *testing.T, user *client.Client, host *chaosHost, cores int, sc
 // sickWorker lets two users' jobs fail on the worker that the scheduler prefers, and kills a master halfway.
 func (c *chaosRun) sickWorker(t *testing.T, round int) {
 	t.Helper()
-	users := []*client.Client{c.NewUser(t, fmt.Sprint("ann-", round)), c.NewUser(t, fmt.Sprint("bob-", round))}
-	defer closeClients(t, users...)
+	ann, removeAnn := c.userOfRound(t, "ann", round)
+	defer removeAnn()
+	bob, removeBob := c.userOfRound(t, "bob", round)
+	defer removeBob()
+	users := []*client.Client{ann, bob}
 	sick := c.AwaitEnded(t, submitJob(t, c.Client, nil, 1, "true"), recoverWithin).Executors[0].Worker
 	failed := 0
 	for n := range 30 {

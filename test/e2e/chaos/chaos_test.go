@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -25,8 +26,8 @@ import (
 )
 
 const (
-	// roundLength is the time between checks. It keeps a round's applications within the 200
-	// terminated ones that the cluster retains. The flooder's must not displace them.
+	// roundLength is the time between checks, which need the full record of each of the round's applications.
+	// The round's users share the 200 terminated ones that the cluster retains, and the operator's fit into that share.
 	roundLength = 3 * time.Minute
 	// conclusiveRun is long enough for every kind of fault to take effect.
 	conclusiveRun = 10 * time.Minute
@@ -60,7 +61,6 @@ type chaosRun struct {
 	seen    map[string]int
 	// greedy holds the GPUs that Spark leaves. It exists only with the fair policy.
 	greedy model.JobID
-	urgent *client.Client // of the user who submits to the urgent queue
 	// firstDue is the schedule's first due time.
 	firstDue string
 }
@@ -195,7 +195,7 @@ func (c *chaosRun) startSpark(t *testing.T, s e2e.SparkInstall) {
 	c.spark.AwaitExecutors(t, 2)
 }
 
-// share sets the policy and adds a queue and users. With the fair policy, one of them takes the free
+// share sets the policy and adds a queue. With the fair policy, it also adds a user who takes the free
 // GPUs, so that urgent jobs must preempt its executors, and the large ones also Spark's.
 func (c *chaosRun) share(t *testing.T, policy model.SchedulingPolicy) {
 	t.Helper()
@@ -208,7 +208,6 @@ func (c *chaosRun) share(t *testing.T, policy model.SchedulingPolicy) {
 	if err != nil {
 		t.Fatalf("CHAOS_POLICY=%s: %v", policy, err)
 	}
-	c.urgent = c.NewUser(t, "hurried")
 	if policy != model.PolicyFair {
 		return
 	}
@@ -220,6 +219,21 @@ func (c *chaosRun) share(t *testing.T, policy model.SchedulingPolicy) {
 	}
 	c.greedy = r.Job
 	c.AwaitRunning(t, c.greedy, gpus-2)
+}
+
+// userOfRound adds a user, whom the caller must remove before the next round. Otherwise, the records of the user's jobs
+// would take the room that later rounds need (see roundLength), and the leak check would count the client's connections.
+func (c *chaosRun) userOfRound(t *testing.T, name string, round int) (cl *client.Client, remove func()) {
+	t.Helper()
+	name = fmt.Sprint(name, "-", round)
+	cl = c.NewUser(t, name)
+	return cl, func() {
+		ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
+		defer cancel()
+		if err := errors.Join(cl.Close(), c.Client.RemoveUser(ctx, name)); err != nil {
+			t.Errorf("remove %s: %v", name, err)
+		}
+	}
 }
 
 // round plays a schedule under load, waits for the cluster to recover and checks the results.
@@ -235,7 +249,9 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	requests := &e2e.Load{Prefix: fmt.Sprintf("load-%d", n), Every: 200 * time.Millisecond, Rec: history.NewRecorder()}
 	requests.Start(t, c.Cluster, seed, 4)
 	defer requests.Stop()
-	batch := c.startBatch(fmt.Sprintf("batch-%d", n))
+	hurried, removeHurried := c.userOfRound(t, "hurried", n)
+	defer removeHurried()
+	batch := c.startBatch(fmt.Sprintf("batch-%d", n), hurried)
 	defer batch.Stop()
 	counters := c.startCounters(t)
 	stopDeployers := c.startDeployers(t, seed)
@@ -385,8 +401,8 @@ func (c *chaosRun) hasRole(t *testing.T, h *chaosHost, role string) bool {
 }
 
 // startBatch submits a short job array every batchEvery. Each run appends INDEX:NAME to the ledger.
-// Every third job is urgent and needs GPUs.
-func (c *chaosRun) startBatch(prefix string) *e2e.Load {
+// Every third job belongs to hurried, is urgent and needs GPUs.
+func (c *chaosRun) startBatch(prefix string, hurried *client.Client) *e2e.Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &e2e.Load{Rec: history.NewRecorder(), Stop: stop}
 	l.Done.Go(func() {
@@ -397,7 +413,7 @@ func (c *chaosRun) startBatch(prefix string) *e2e.Load {
 			spec.Kind, spec.Retries = model.KindBatch, 3
 			cl := c.Client
 			if n%3 == 0 {
-				cl, spec.Queue, spec.Profile.Resources = c.urgent, "urgent", map[string]int{"gpu": 1}
+				cl, spec.Queue, spec.Profile.Resources = hurried, "urgent", map[string]int{"gpu": 1}
 				spec.Executors = 1 + n/3%(gpus-1)
 				spec.Completions = spec.Executors
 			}

@@ -85,7 +85,7 @@ func fullPools(role string) connections {
 		toEveryPeer   = 2 // failover requests and forwarded calls
 		forFiles      = 1 // to every peer, and disconnected when idle
 		toLeader      = 1 // the forwarder's own, if the pooled one had failed
-		testClients   = 4 // the operator, the monitor and the two users of chaosRun.share
+		testClients   = 3 // the operator, the monitor and the user of chaosRun.share
 	)
 	mesh := masters*toEveryMaster + peers*toEveryPeer + workers
 	return connections{
