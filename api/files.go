@@ -35,6 +35,8 @@ type JobFile struct {
 	Path    string // relative to the directory; the job chooses it, so it may hold any byte but NUL
 	Size    int64
 	Version int64 // changes whenever the file does
+	// Dataset is the root directory of the Spark dataset that the file belongs to, or "". It is a prefix of Name.
+	Dataset string
 }
 
 // ExecutorProjectDir is the directory with a Spark executor's copy of the project, into which a UDF's relative
@@ -49,24 +51,42 @@ func (f JobFile) Name() string {
 	return f.Path
 }
 
-// AppendTo appends f to a LogFileList.
+// AppendTo appends f to a LogFileList. An entry has the size, the version, the length of Dataset and the path.
 func (f JobFile) AppendTo(list []byte) []byte {
-	return fmt.Appendf(list, "%d %d %s\x00", f.Size, f.Version, f.Path)
+	return fmt.Appendf(list, "%d %d %d %s\x00", f.Size, f.Version, len(f.Dataset), f.Path)
 }
 
-// ParseFileList decodes a LogFileList. All paths in the result pass CheckFilePath.
+// ParseFileList decodes a LogFileList. All paths in the result pass CheckFilePath, and each Dataset that is not empty
+// is a directory above its file.
 func ParseFileList(list []byte) (files []JobFile, err error) {
-	for record := range strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == 0 }) {
-		sizeText, rest, _ := strings.Cut(record, " ")
-		versionText, path, _ := strings.Cut(rest, " ")
-		size, sizeErr := strconv.ParseInt(sizeText, 10, 64)
-		version, versionErr := strconv.ParseInt(versionText, 10, 64)
-		if sizeErr != nil || versionErr != nil || size < 0 || CheckFilePath(path) != nil {
-			return nil, fmt.Errorf("the worker's list of files has the invalid entry %.100q", record)
+	for entry := range strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == 0 }) {
+		f, ok := parseFileEntry(entry)
+		if !ok {
+			return nil, fmt.Errorf("the worker's list of files has the invalid entry %.100q", entry)
 		}
-		files = append(files, JobFile{Path: path, Size: size, Version: version})
+		files = append(files, f)
 	}
 	return files, nil
+}
+
+func parseFileEntry(entry string) (f JobFile, ok bool) {
+	var numbers [3]int64
+	for i := range numbers {
+		var text string
+		var err error
+		text, entry, _ = strings.Cut(entry, " ")
+		numbers[i], err = strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return f, false
+		}
+	}
+	f = JobFile{Path: entry, Size: numbers[0], Version: numbers[1]}
+	name, datasetLen := f.Name(), numbers[2]
+	if f.Size < 0 || CheckFilePath(f.Path) != nil || datasetLen < 0 || datasetLen >= int64(len(name)) {
+		return f, false
+	}
+	f.Dataset = name[:datasetLen]
+	return f, f.Dataset == "" || name[datasetLen] == '/'
 }
 
 // CheckFilePath returns an error that wraps model.ErrInvalid unless path is a clean path below a directory.

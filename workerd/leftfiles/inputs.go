@@ -22,7 +22,7 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// Two records in a process's directory tell its inputs from its output. A job that changes them misleads only its
+// Three records in a process's directory tell its inputs from its output. A job that changes them misleads only its
 // owner.
 const (
 	// inputsFile has the fingerprint of each file that the directory held at the launch. The cleaner removes it
@@ -30,9 +30,11 @@ const (
 	inputsFile = ".hearth-inputs"
 	// fetchesFile has the periods in which Spark has added inputs. HearthFetches.java writes it.
 	fetchesFile = ".hearth-fetches"
+	// datasetsFile has the root directories of the datasets that Spark has written. The driver's JVM appends a line
+	// "+PATH" for each, and "-PATH" to withdraw an earlier line.
+	datasetsFile = ".hearth-datasets"
 
 	maxRecordBytes = maxEntries * fingerprintBytes
-	maxDatasets    = 2000
 )
 
 const fingerprintBytes = 8
@@ -77,7 +79,7 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 	defer dir.Close()
 	in, _ := readInputs(context.Background(), dir) // without the record, nothing is an input
 	w := walker{visit: func(name string, st *unix.Stat_t) bool {
-		if in.atLaunch[fingerprintOf(name, st)] && !in.isInDataset(name) {
+		if in.atLaunch[fingerprintOf(name, st)] && in.datasets.rootOf(name) == "" {
 			_ = work.Root().Unlink(path.Join(rel, name))
 		}
 		return true
@@ -85,13 +87,13 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 	w.walk(context.Background(), dir)
 }
 
-// inputs holds the two records of a process.
+// inputs holds the records of a process.
 type inputs struct {
 	atLaunch map[fingerprint]bool
 	fetches  []fetchEvent // oldest first
-	// datasets are the directories in which Spark has committed a write. Everything in them counts as output, because
+	// datasets are the recorded datasets that have a new or changed file. Everything in them counts as output, because
 	// the files of an append alone would look like the whole dataset.
-	datasets map[string]bool
+	datasets datasets
 }
 
 type fetchEvent struct {
@@ -100,7 +102,7 @@ type fetchEvent struct {
 }
 
 func readInputs(ctx context.Context, dir *os.File) (inputs, error) {
-	in := inputs{atLaunch: map[fingerprint]bool{}, datasets: map[string]bool{}}
+	in := inputs{atLaunch: map[fingerprint]bool{}, datasets: datasets{}}
 	record, err := readRecord(dir, inputsFile)
 	if err != nil {
 		return in, err
@@ -117,11 +119,16 @@ func readInputs(ctx context.Context, dir *os.File) (inputs, error) {
 			in.fetches = append(in.fetches, fetchEvent{at: time.UnixMilli(ms), begins: kind == "begin"})
 		}
 	}
+	recorded := readDatasets(dir)
+	if len(recorded) == 0 {
+		return in, nil
+	}
 	w := walker{visit: func(name string, st *unix.Stat_t) bool {
-		if path.Base(name) == "_SUCCESS" && !in.has(name, st) {
-			in.datasets[path.Dir(name)] = true
+		root := recorded.rootOf(name)
+		if root != "" && !in.has(name, st) {
+			in.datasets[root] = true
 		}
-		return len(in.datasets) < maxDatasets
+		return true
 	}}
 	w.walk(ctx, dir)
 	return in, nil
@@ -139,16 +146,7 @@ func readRecord(dir *os.File, name string) ([]byte, error) {
 // has reports whether a file is only an input.
 func (in inputs) has(name string, st *unix.Stat_t) bool {
 	unchanged := in.atLaunch[fingerprintOf(name, st)] || in.wasFetching(time.Unix(st.Ctim.Unix()))
-	return unchanged && !in.isInDataset(name)
-}
-
-func (in inputs) isInDataset(name string) bool {
-	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
-		if in.datasets[dir] {
-			return true
-		}
-	}
-	return false
+	return unchanged && in.datasets.rootOf(name) == ""
 }
 
 // wasFetching reports whether a ctime falls within a fetch. Fetches can nest, and the last has no end if the process

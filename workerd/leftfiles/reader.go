@@ -87,6 +87,7 @@ func (r *Reader) list(ctx context.Context, rel, only string) (files []api.JobFil
 			return true
 		}
 		f := api.JobFile{Path: name, Size: st.Size, Version: versionOf(st)}
+		f.Dataset = in.datasets.nameFor(f)
 		listBytes += len(f.AppendTo(nil))
 		if listBytes > api.MaxFileList || len(files) == maxFiles {
 			return false

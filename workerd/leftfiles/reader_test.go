@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,10 +92,40 @@ func TestSummary_NamesOnlyOutput(t *testing.T) {
 
 func TestSummary_AnAppendLeavesTheWholeDataset(t *testing.T) {
 	p := launch(t, "mkdir -p t/d=1 read; touch t/d=1/part-0 read/part-0 read/_SUCCESS")
-	p.shell("mkdir t/d=2; touch t/d=2/part-1 t/_SUCCESS")
+	p.shell("mkdir t/d=2; touch t/d=2/part-1 t/_SUCCESS; echo +t >.hearth-datasets")
 	rel, _ := workdir.RefPath(testhost.Ref(0))
 	leftfiles.RemoveInputs(p.work, rel)
 	p.wantSummary("3 files: t/ (3 files)")
+}
+
+func TestList_NamesTheRecordedDatasets(t *testing.T) {
+	const none, whole = "t/d/new= t/d/_SUCCESS=", "t/d/new=t t/d/_SUCCESS=t t/old=t"
+	for record, want := range map[string]string{
+		`true`:                             none,
+		`printf '+t\n+read\n'`:             whole,
+		`printf '+t/d\n+t\n+t\n'`:          whole,
+		`printf '+t\n-t\n+t\n'`:            whole,
+		`printf '+t\n-t\n'`:                none,
+		`printf '+t\n+t/d\n-t\n'`:          "t/d/new=t/d t/d/_SUCCESS=t/d",
+		`printf '+t'`:                      none,
+		`printf '\nt\n+\n+.\n+/\n+t/\n'`:   none,
+		`printf '+t/d/new\n+../0/t\n'`:     none,
+		`echo +t; head -c 10000 /dev/zero`: none,
+		`echo +t; seq -f +%g 100001`:       none,
+	} {
+		p := launch(t, "mkdir -p t/d read; touch t/old read/part-0")
+		p.shell("touch t/d/new t/d/_SUCCESS; (" + record + ") >.hearth-datasets")
+		list, err := p.read(api.LogFileList, "", "")
+		files, parseErr := api.ParseFileList([]byte(list))
+		var got []string
+		for _, f := range files {
+			got = append(got, f.Path+"="+f.Dataset)
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, slices.Sorted(strings.FieldsSeq(want))) || err != nil || parseErr != nil {
+			t.Errorf("%s: got %q and the errors %v and %v, want %q", record, got, err, parseErr, want)
+		}
+	}
 }
 
 func TestSummary_OmitsWhatSparkHasFetched(t *testing.T) {
