@@ -31,6 +31,10 @@ func TestSave_TrustsNothing(t *testing.T) {
 		{list: "1 7 0 a/b c", after: "grep 7 'a/b c'; test ! -x 'a/b c'; test ! -e stale"},
 		{list: "1 7 0 ../a", after: empty, wantErr: "invalid entry"},
 		{list: "1 7 0 /a", after: empty, wantErr: "invalid entry"},
+		{list: "1 7 1 ab/c", after: empty, wantErr: "invalid entry"},
+		{list: "1 7 3 a/b", after: empty, wantErr: "invalid entry"},
+		{list: "1 7 -1 a/b", after: empty, wantErr: "invalid entry"},
+		{list: "1 7 1 ./b", after: empty, wantErr: "invalid entry"},
 		{list: "", after: empty, wantErr: "too many files"},
 		{list: "1 77 0 a", after: empty, wantErr: "other data"},
 		{list: "2 7 0 a", after: empty, wantErr: "other data"},
@@ -51,7 +55,7 @@ func TestSave_TrustsNothing(t *testing.T) {
 		shell(tc.before)
 		files, err := List(t.Context(), worker(tc.list), model.ExecutorRef{}, "")
 		if err == nil {
-			_, err = Save(t.Context(), worker(tc.list), files, dir, tc.force)
+			_, err = Save(t.Context(), worker(tc.list), files, Options{Dir: dir, Force: tc.force})
 		}
 		if (err == nil) != (tc.wantErr == "") || !strings.Contains(fmt.Sprint(err), tc.wantErr) {
 			t.Errorf("%+v: got the error %v", tc, err)

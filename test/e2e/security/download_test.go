@@ -64,6 +64,24 @@ func TestDownload_OnlyTheOwnerGetsWhatAJobLeft(t *testing.T) {
 	download().WantStderr(t, "no longer has the files")
 }
 
+func TestDownload_ReplacesADatasetOnlyOnRequest(t *testing.T) {
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1})
+	run := c.Run(t, "submit", "--wait", "--deploy-mode", "cluster", "--", "sh", "-c",
+		"mkdir -p t/d=1; echo new >t/d=1/part-1; echo +t >.hearth-datasets")
+	id, local := strings.TrimSpace(run.WantCode(t, 0).Stdout), t.TempDir()
+	os.MkdirAll(local+"/t/d=2", 0o700)
+	os.WriteFile(local+"/t/d=2/part-0", []byte("old\n"), 0o600)
+
+	c.Run(t, "job", "download", "--out", local, id).WantCode(t, 1).WantStderr(t, "a different local dataset")
+	if got, _ := filepath.Glob(local + "/*/*/*"); len(got) != 1 || e2e.ReadText(t, got[0]) != "old\n" {
+		t.Errorf("without --force: got %q, want only the old part", got)
+	}
+	c.Run(t, "job", "download", "--out", local, "--force", id).WantCode(t, 0).WantStderr(t, "replaced the dataset "+local+"/t\n")
+	if got, _ := filepath.Glob(local + "/*/*/*"); len(got) != 1 || e2e.ReadText(t, got[0]) != "new\n" {
+		t.Errorf("with --force: got %q, want only the new part", got)
+	}
+}
+
 func TestDownload_AttemptsArraysAndTasks(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1})

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +42,11 @@ func newJobDownload(s cmdutil.Streams) *cobra.Command {
 or only those at each PATH. The job may still be running. Only its owner may do this.
 Workers remove the files after seven days, or sooner if they need the room.
 
+The files go into a new directory, named after the job's ID. With --out, a local file
+or Spark dataset that differs is an error. --force replaces it, after the whole transfer
+has succeeded. A dataset is replaced as a whole, which deletes all other local files in
+it. If a PATH names a part of a dataset, such as a partition, only that part is replaced.
+
 It fetches the files of the latest attempt, from the driver and the executors.
 JOB/N selects one attempt or executor. Links are never fetched. Hidden entries at the
 top, such as .env, and any .git are fetched only if a PATH names them.
@@ -53,8 +57,8 @@ top, such as .env, and any .git are fetched only if a PATH names them.
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args[0], args[1:]) },
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.dir, "out", "", "`directory` to copy into (default: one named after the job's ID)")
-	fs.BoolVar(&f.force, "force", false, "replace local files that differ")
+	fs.StringVar(&f.dir, "out", "", "`directory` to copy into (default: a new one, named after the job's ID)")
+	fs.BoolVar(&f.force, "force", false, "replace the files and whole datasets in --out that differ")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only list the files")
 	fs.StringVar(&f.maxSize, "max-size", "10g", "refuse to fetch more than this `size` in all")
 	f.cluster.Bind(cmd)
@@ -102,7 +106,10 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 	if err != nil {
 		return errors.Join(listErr, err)
 	}
-	v := DownloadView{Version: api.ViewVersion, Dir: cmp.Or(f.dir, defaultDir), Files: []string{}}
+	v := DownloadView{Version: api.ViewVersion, Dir: f.dir, Files: []string{}}
+	if f.dir == "" {
+		v.Dir = download.UnusedName(defaultDir)
+	}
 	var mib float64 // forged sizes would overflow an integer
 	for _, file := range files {
 		mib += float64(file.Size) / (1 << 20)
@@ -116,10 +123,14 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 		return fmt.Errorf("the files have %s, which exceeds --max-size %s; raise it, or name the paths that you need",
 			cmdutil.Size(int64(mib)+1), f.maxSize)
 	default:
-		v.Files, err = download.Save(ctx, c, files, v.Dir, f.force)
-		if f.output.Format != cmdutil.FormatJSON {
-			_, _ = fmt.Fprintf(s.Err, "hearth: saved %s in %s\n", model.Plural(len(v.Files), "file"), v.Dir)
+		options := download.Options{Dir: f.dir, Paths: paths, Force: f.force, Incomplete: listErr != nil}
+		if f.dir == "" {
+			options.Dir, options.NewDir = defaultDir, true
 		}
+		var saved download.Result
+		saved, err = download.Save(ctx, c, files, options)
+		v.Dir, v.Files = saved.Dir, saved.Files
+		f.reportSaved(s.Err, saved, listErr != nil || err != nil)
 	}
 	if err := errors.Join(listErr, err); err != nil {
 		return err
@@ -130,6 +141,16 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 		}
 		return nil
 	})
+}
+
+func (f *downloadFlags) reportSaved(w io.Writer, saved download.Result, failed bool) {
+	for _, name := range saved.Replaced {
+		_, _ = fmt.Fprintf(w, "hearth: replaced the dataset %s\n", safetext.Line(path.Join(saved.Dir, name)))
+	}
+	printsJSON := f.output.Format == cmdutil.FormatJSON && !failed
+	if len(saved.Files) > 0 && !printsJSON {
+		_, _ = fmt.Fprintf(w, "hearth: saved %s in %s\n", model.Plural(len(saved.Files), "file"), saved.Dir)
+	}
 }
 
 // downloadSources returns the processes whose files the user has asked for, and the default of --out.
