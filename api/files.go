@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -11,8 +12,8 @@ import (
 // These streams carry the files that a process has created or changed in its directory. Only the job's owner may read
 // them. They cannot be followed, and are not archived.
 const (
-	// LogFileSummary is one chunk of text for people, such as "3 files: model.pkl, out/ (2 files)". The chunk is empty
-	// if there is nothing to download, and missing if the worker did not respond.
+	// LogFileSummary is one chunk; see ParseFileSummary. The chunk is empty if there is nothing to download, and
+	// missing if the worker did not respond.
 	LogFileSummary LogStream = "file-summary"
 	// LogFileList lists the files at or below LogRequest.Path; see ParseFileList. Each read starts at offset 0.
 	// The last chunk is Truncated if the list is incomplete.
@@ -29,6 +30,30 @@ const (
 	MaxFilePath = 4096
 	MaxFileList = 8 << 20
 )
+
+// FileSummary describes the files that a process has left.
+type FileSummary struct {
+	Text string // for people, such as "3 files: model.pkl, out/ (2 files)"
+	// TooLarge means that the job has left more than the worker keeps. The worker then deletes the files soon after
+	// TimeLeft, or earlier if its disk is full.
+	TooLarge bool
+	TimeLeft time.Duration
+}
+
+// Encode returns the content of a LogFileSummary: Text and, if TooLarge is set, a NUL and TimeLeft.
+func (s FileSummary) Encode() []byte {
+	if !s.TooLarge {
+		return []byte(s.Text)
+	}
+	return fmt.Appendf(nil, "%s\x00%s", s.Text, s.TimeLeft)
+}
+
+// ParseFileSummary decodes a LogFileSummary. An invalid TimeLeft counts as zero.
+func ParseFileSummary(data []byte) FileSummary {
+	text, duration, tooLarge := strings.Cut(string(data), "\x00")
+	left, _ := time.ParseDuration(duration)
+	return FileSummary{Text: text, TooLarge: tooLarge, TimeLeft: left}
+}
 
 // JobFile is a regular file that a process has created or changed in its directory.
 type JobFile struct {

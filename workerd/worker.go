@@ -540,10 +540,11 @@ func (w *Worker) connectCluster(p *parts) {
 // createServers creates the servers for gRPC, the control socket and HTTP. Run starts them.
 func (w *Worker) createServers(p *parts) {
 	logs := proclog.NewReader(p.dir, p.agent.alive, p.onRefusal)
+	files := leftfiles.NewReader(p.dir, p.cleaner.TimeLeft, p.onRefusal)
 	p.server = rpc.NewServer(rpc.ServerConfig{
 		Listener: p.grpcL, TLS: w.deps.ServerTLS, Logger: w.log.Named("rpc"), Observe: p.agent.metrics.rpc.Observe,
 		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil }, Limited: p.onRefusal,
-	}, rpc.Services{Worker: &service{agent: p.agent, logs: logs, files: leftfiles.NewReader(p.dir, p.onRefusal)}})
+	}, rpc.Services{Worker: &service{agent: p.agent, logs: logs, files: files}})
 
 	p.controlServer = admin.NewControlServer(w.log.Named("control"), p.control, p.agent, w.deps.CheckSuccessor)
 

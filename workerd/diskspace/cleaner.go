@@ -116,6 +116,11 @@ func (c *Cleaner) Reclaim() {
 	}
 }
 
+// TimeLeft is workdir.Dir.TimeLeft for the cleaner's limits. It is safe for concurrent use.
+func (c *Cleaner) TimeLeft(ctx context.Context, app model.JobID) (left time.Duration, tooLarge bool) {
+	return c.dir.TimeLeft(ctx, time.Now(), c.keep, app)
+}
+
 // Run blocks until ctx is canceled. A failed removal is retried a few times, logged, and then left
 // for the next periodic pass.
 func (c *Cleaner) Run(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -32,13 +33,18 @@ var errChanged = fmt.Errorf("%w: the file has changed during the download; try a
 
 // Reader serves the streams for which api.LogStream.IsFiles is true. It is safe for concurrent use.
 type Reader struct {
-	work  jobfile.Tree
-	slots *limit.Pool
+	work     jobfile.Tree
+	timeLeft TimeLeftFunc
+	slots    *limit.Pool
 }
 
+// TimeLeftFunc reports whether an application has left more than the worker keeps, and when it will be removed at the
+// earliest. See workdir.Dir.TimeLeft.
+type TimeLeftFunc func(ctx context.Context, app model.JobID) (left time.Duration, tooLarge bool)
+
 // NewReader returns a Reader for the processes in a work directory.
-func NewReader(work jobfile.Tree, limited limit.Observer) *Reader {
-	return &Reader{work: work, slots: limit.NewPool("file downloads", maxReaders, limited)}
+func NewReader(work jobfile.Tree, timeLeft TimeLeftFunc, limited limit.Observer) *Reader {
+	return &Reader{work: work, timeLeft: timeLeft, slots: limit.NewPool("file downloads", maxReaders, limited)}
 }
 
 // Read sends one stream, which counts against the share of limit.UserFrom(ctx). It does not authorize.
@@ -62,7 +68,11 @@ func (r *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 		return err
 	}
 	if req.Stream == api.LogFileSummary {
-		return send(api.LogChunk{Data: []byte(summarize(files, complete))})
+		summary := api.FileSummary{Text: summarize(files, complete)}
+		if summary.Text != "" {
+			summary.TimeLeft, summary.TooLarge = r.timeLeft(ctx, req.Ref.Job)
+		}
+		return send(api.LogChunk{Data: summary.Encode()})
 	}
 	var list []byte
 	for _, f := range files {

@@ -3,6 +3,7 @@
 package leftfiles_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -26,6 +28,8 @@ type process struct {
 	*testing.T
 	work *workdir.Dir
 	dir  string
+
+	timeLeft time.Duration // 0 if the worker keeps the files
 }
 
 // launch returns a process whose inputs a script has created.
@@ -35,7 +39,7 @@ func launch(t *testing.T, inputs string) process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := process{t, work, dir}
+	p := process{T: t, work: work, dir: dir}
 	p.shell(inputs)
 	if err := leftfiles.RecordInputs(t.Context(), work, testhost.Ref(0)); err != nil {
 		t.Fatal(err)
@@ -57,7 +61,8 @@ func (p process) read(stream api.LogStream, name, script string) (got string, er
 	var st unix.Stat_t
 	_ = unix.Stat(filepath.Join(p.dir, name), &st)
 	req := api.LogRequest{Ref: testhost.Ref(0), Stream: stream, Path: name, Version: st.Ctim.Nano() ^ st.Size}
-	err = leftfiles.NewReader(p.work, nil).Read(p.Context(), req, func(c api.LogChunk) error {
+	timeLeft := func(context.Context, model.JobID) (time.Duration, bool) { return p.timeLeft, p.timeLeft > 0 }
+	err = leftfiles.NewReader(p.work, timeLeft, nil).Read(p.Context(), req, func(c api.LogChunk) error {
 		got += string(c.Data)
 		p.shell(script)
 		return nil
@@ -87,6 +92,18 @@ func TestSummary_NamesOnlyOutput(t *testing.T) {
 		p := launch(t, "echo 1 >in")
 		p.shell(script)
 		p.wantSummary(want)
+	}
+}
+
+func TestSummary_HasTheTimeLeft(t *testing.T) {
+	p := launch(t, "")
+	p.timeLeft = time.Minute
+	p.wantSummary("")
+	p.shell("touch f")
+	data, err := p.read(api.LogFileSummary, "", "")
+	want := api.FileSummary{Text: "1 file: f", TooLarge: true, TimeLeft: time.Minute}
+	if got := api.ParseFileSummary([]byte(data)); got != want || err != nil {
+		t.Errorf("got %+v and the error %v, want %+v", got, err, want)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // maxNamed is the number of files and directories that a summary names.
 const maxNamed = 6
 
-// summarize returns the api.LogFileSummary. For each entry of the process's directory, it names the deepest path
+// summarize returns api.FileSummary.Text. For each entry of the process's directory, it names the deepest path
 // that has all of the entry's files.
 func summarize(files []api.JobFile, complete bool) string {
 	if len(files) == 0 {

@@ -27,6 +27,8 @@ type Dir struct {
 
 	tempsLink atomic.Pointer[string] // set by LinkTemps
 
+	usage atomic.Pointer[Usage] // each user's bytes after the last Prune
+
 	appsMu     sync.Mutex // serializes CreateApp, LinkLocalDir and GrantShuffle
 	rootGuards sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
 	paused     sync.Map   // for each application in PauseLaunches, a channel that is closed afterwards

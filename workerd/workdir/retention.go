@@ -25,6 +25,9 @@ import (
 const (
 	MaxKeptApps = 200
 	MaxKeptAge  = 7 * 24 * time.Hour
+	// MinKeptAge is how long a finished application is exempt from the size limit, so that its owner can download
+	// the output. Only a full volume, or a lower Retention.Age, removes it sooner.
+	MinKeptAge = time.Hour
 	// maxFailureAge is how long the logs of the last failed executor are exempt from all limits.
 	maxFailureAge = 24 * time.Hour
 )
@@ -39,6 +42,9 @@ type Retention struct {
 	Age    time.Duration
 	Budget int64 // bytes of the whole work directory; 0 = no limit
 }
+
+// smallAppBytes is the size up to which the count limit is reached before the size limit.
+func (r Retention) smallAppBytes() int64 { return r.Budget / int64(max(1, r.Apps)) }
 
 // PruneStats is the result of one pruning pass. Sizes are bytes on disk, and zero without a budget.
 type PruneStats struct {
@@ -174,8 +180,8 @@ func (w *Dir) prunables(now time.Time, inUse func(model.JobID) bool) (list []pru
 
 // Prune removes directories, oldest first, that are too old or whose owners exceed their fair share of the
 // size limit: those of finished applications, and those of active applications' processes that are not
-// needed. The count limit applies only to applications. It keeps the logs of recent failures. It skips
-// directories without a marker, and never follows symlinks.
+// needed. The count limit applies only to applications. It keeps the logs of recent failures, and observes
+// MinKeptAge. It skips directories without a marker, and never follows symlinks.
 func (w *Dir) Prune(
 	ctx context.Context, now time.Time, keep Retention,
 	inUse func(model.JobID) bool, needed func(model.ExecutorRef) bool,
@@ -196,6 +202,10 @@ func (w *Dir) Prune(
 			userApps[p.uid]++
 			stats.Ended += sizes[p.Name]
 		}
+		// An application that exceeds the whole budget goes in any case, so it must not displace smaller ones first.
+		if sizes[p.Name] > keep.Budget {
+			userBytes[p.uid] -= sizes[p.Name]
+		}
 	}
 	stats.Live -= stats.Ended
 	maxUserBytes := userBytes.FairShare(keep.Budget)
@@ -206,9 +216,17 @@ func (w *Dir) Prune(
 			break
 		}
 		age := now.Sub(p.Used)
-		sizeLimitApplies := !p.isProcess() || age > minProcessAge
-		overSize := sizeLimitApplies && userBytes[p.uid] > maxUserBytes
+		overBudget := sizes[p.Name] > keep.Budget
+		overSize := overBudget || userBytes[p.uid] > maxUserBytes
 		overCount := userApps[p.uid] > maxUserApps
+		switch {
+		case p.isProcess() && age <= minProcessAge:
+			overSize = false
+		case age.Abs() < MinKeptAge: // a time far in the future comes from a clock jump
+			overSize = false
+			// The count limit must not break the promise of TimeLeft. Small applications got no such promise.
+			overCount = overCount && sizes[p.Name] <= keep.smallAppBytes()
+		}
 		due := age > keep.Age || overSize
 		var freed int64
 		var err error
@@ -230,10 +248,62 @@ func (w *Dir) Prune(
 		if err != nil {
 			errs = append(errs, fmt.Errorf("remove directory of %s: %w", p.Name, err))
 		}
-		userBytes[p.uid] -= freed
+		if !overBudget {
+			userBytes[p.uid] -= freed
+		}
 		stats.Freed += freed
 	}
+	w.usage.Store(&userBytes)
 	return stats, errors.Join(errs...)
+}
+
+// TimeLeft reports whether an application's processes have left more than its owner's share of keep.Budget, so that
+// Prune will remove them early. If so, it returns how much longer Prune is certain to keep them, which may be zero.
+// The share is based on what the other users held at the last call of Prune. It is safe for concurrent use.
+func (w *Dir) TimeLeft(
+	ctx context.Context, now time.Time, keep Retention, app model.JobID,
+) (left time.Duration, tooLarge bool) {
+	if keep.Budget == 0 {
+		return 0, false
+	}
+	size, users := w.estimateProcessBytes(ctx, string(app)), Usage{}
+	if last := w.usage.Load(); last != nil {
+		maps.Copy(users, *last)
+	}
+	users[w.UIDOf(string(app))] = size
+	if size <= max(users.FairShare(keep.Budget), keep.smallAppBytes()) {
+		return 0, false
+	}
+	left = min(MinKeptAge, keep.Age)
+	if w.hasScratch(string(app)) { // the application's age will count from the removal of that directory
+		return left, true
+	}
+	info, err := w.Root().Lstat(string(app))
+	if err != nil {
+		return 0, true
+	}
+	return max(0, left-now.Sub(info.ModTime()).Abs()), true
+}
+
+// estimateProcessBytes returns the size of an application's process directories. It extrapolates from a sample, because
+// a job array may have thousands.
+func (w *Dir) estimateProcessBytes(ctx context.Context, app string) (bytes int64) {
+	const maxSample = 32
+	var count int64
+	for _, name := range jobfile.Names(w.Root(), app) {
+		dir := filepath.Join(app, name)
+		if _, err := model.ParseExecutorRef(dir); err != nil {
+			continue
+		}
+		count++
+		if count <= maxSample {
+			bytes += w.size(ctx, dir)
+		}
+	}
+	if count > maxSample {
+		return bytes / maxSample * count
+	}
+	return bytes
 }
 
 // pruneProcess removes a process's directory, and returns its size if measure is set.

@@ -51,6 +51,69 @@ func TestPrune_OldestFirstOverBudget(t *testing.T) {
 	}
 }
 
+func TestPrune_KeepsLargeOutputForTheAnnouncedTime(t *testing.T) {
+	w, now := testhost.WorkDir(t), time.Now()
+	keep := workdir.Retention{Apps: 2, Age: workdir.MaxKeptAge, Budget: 3 * testhost.MiB}
+	testhost.EndedApp(t, w, 1, 4, now, 10*time.Minute)
+	for n := 2; n <= 3; n++ { // with these, the count limit is exceeded too
+		testhost.EndedApp(t, w, n, 1, now, time.Minute)
+	}
+	left, tooLarge := w.TimeLeft(t.Context(), now, keep, testhost.App(1))
+	if left.Round(time.Second) != 50*time.Minute || !tooLarge {
+		t.Fatalf("got %s and %t, want 50m and true", left, tooLarge)
+	}
+	for _, after := range []time.Duration{0, left - time.Second, left + time.Second} {
+		if _, err := pruneApps(w, now.Add(after), keep, noneInUse); err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.Contains(testhost.Entries(t, w.Path()), string(testhost.App(1))); got != (after < left) {
+			t.Errorf("after %s: got kept = %t, want the opposite", after, got)
+		}
+	}
+}
+
+func TestPrune_OversizedApplicationDisplacesNoOthers(t *testing.T) {
+	w, now := testhost.WorkDir(t), time.Now()
+	testhost.EndedApp(t, w, 1, 1, now, 9*time.Hour)
+	testhost.EndedApp(t, w, 2, 4, now, 2*time.Hour)
+	testhost.EndedApp(t, w, 3, 4, now, time.Minute)
+	if _, err := pruneApps(w, now, budgetOnly(3*testhost.MiB), noneInUse); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{string(testhost.App(1)), string(testhost.App(3))}, testhost.Entries(t, w.Path())); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestTimeLeft_FollowsTheLimits(t *testing.T) {
+	w := testhost.WorkDir(t)
+	testhost.ActiveApp(t, w, make([]time.Duration, 40)...) // its scratch directory has not been removed yet
+	for keep, want := range map[workdir.Retention]time.Duration{
+		budgetOnly(0):                 0,
+		budgetOnly(42 * testhost.MiB): 0,
+		budgetOnly(39 * testhost.MiB): workdir.MinKeptAge,
+		{Age: time.Minute, Budget: 1}: time.Minute,
+	} {
+		if got, tooLarge := w.TimeLeft(t.Context(), time.Now(), keep, testhost.App(1)); got != want || tooLarge != (want > 0) {
+			t.Errorf("%+v: got %s and %t, want %s", keep, got, tooLarge, want)
+		}
+	}
+}
+
+func TestTimeLeft_CountsOtherUsers(t *testing.T) {
+	w, keep := testhost.WorkDir(t), budgetOnly(3*testhost.MiB)
+	testhost.OwnedApp(t, w, 1, 5001)
+	if _, err := pruneApps(w, time.Now(), keep, noneInUse); err != nil {
+		t.Fatal(err)
+	}
+	testhost.Sh(t, testhost.OwnedApp(t, w, 2, 5002), "head -c 1500K /dev/urandom >more")
+	for n, want := range map[int]bool{1: false, 2: true} {
+		if _, got := w.TimeLeft(t.Context(), time.Now(), keep, testhost.App(n)); got != want {
+			t.Errorf("application %d: got too large = %t, want %t", n, got, want)
+		}
+	}
+}
+
 func TestPrune_KeepsLiveApplications(t *testing.T) {
 	w, now := testhost.WorkDir(t), time.Now()
 	testhost.EndedApp(t, w, 1, 3, now, 99*time.Hour)                                 // still in use
@@ -109,6 +172,7 @@ func TestPrune_CorruptFailureRecord(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(w.Path(), string(testhost.App(1)), workdir.FailureFile), []byte(left), 0o600); err != nil {
 				t.Fatal(err)
 			}
+			testhost.Aged(t, w, 1, now, time.Hour)
 			if _, err := w.Prune(t.Context(), now, budgetOnly(1), noneInUse, allNeeded); err != nil {
 				t.Fatal(err)
 			}

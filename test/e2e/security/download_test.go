@@ -82,6 +82,28 @@ func TestDownload_ReplacesADatasetOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestDownload_WarnsOfOutputThatWillNotLast(t *testing.T) {
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
+	c.RestartWith(t, c.Workers[0], e2e.Key("worker.work_budget", "1m"))
+	const warning = "exceed your share of worker.work_budget; download them within "
+	submit := func(size string) e2e.Result {
+		return c.Run(t, "submit", "--follow", "--name", size, "--deploy-mode", "cluster", "--", "sh", "-c",
+			"head -c "+size+" /dev/urandom >out").WantCode(t, 0)
+	}
+	if got := submit("1K").Stderr; strings.Contains(got, warning) {
+		t.Errorf("got a warning for a small file: %s", got)
+	}
+	submit("2M").WantStderr(t, warning)
+	c.Run(t, "wait", "--output=json", "2M").WantStderr(t, "\nhearth: warning: the job's files on ", warning)
+	for _, command := range []string{"why", "job show"} {
+		r := c.Run(t, append(strings.Fields(command), "2M")...)
+		if got := strings.Join(strings.Fields(r.Stdout), " "); !strings.Contains(got, warning) {
+			t.Errorf("hearth %s: got %s, want %q", command, got, warning)
+		}
+	}
+	c.Run(t, "job", "download", "--out", t.TempDir(), "2M").WantCode(t, 0)
+}
+
 func TestDownload_AttemptsArraysAndTasks(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1})

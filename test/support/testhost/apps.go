@@ -54,7 +54,7 @@ func OwnedApp(t *testing.T, w *workdir.Dir, n, uid int) string {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	EndedApp(t, w, n, 1, time.Now(), time.Hour-time.Duration(n)*time.Minute)
+	EndedApp(t, w, n, 1, time.Now(), 2*workdir.MinKeptAge-time.Duration(n)*time.Minute)
 	dir := filepath.Join(w.Path(), string(App(n)), "0")
 	if err := os.Chown(dir, uid, uid); err != nil {
 		t.Fatal(err)

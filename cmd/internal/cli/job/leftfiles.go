@@ -68,7 +68,7 @@ func leftFiles(
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	processes := startedProcesses(job)
-	summaries, checked := make([]string, len(processes)), make([]bool, len(processes))
+	summaries, checked := make([]api.FileSummary, len(processes)), make([]bool, len(processes))
 	var requests errgroup.Group
 	requests.SetLimit(leftFilesRequests)
 	for i, e := range processes {
@@ -76,22 +76,42 @@ func leftFiles(
 		requests.Go(func() error {
 			req := api.LogRequest{Ref: refOf(e), Stream: api.LogFileSummary}
 			return c.ReadLog(ctx, req, func(chunk api.LogChunk) error {
-				summaries[i], checked[i] = string(chunk.Data), true
+				summaries[i], checked[i] = api.ParseFileSummary(chunk.Data), true
 				return nil
 			})
 		})
 	}
 	_ = requests.Wait() // checked has the failures
 	results := resultProcesses(job)
+	first := -1 // the process whose files the worker deletes first for their size
 	for i, e := range processes {
-		if summaries[i] != "" {
-			lines = append(lines, leftFilesLine(job, e, summaries[i], slices.Contains(results, refOf(e))))
+		summary := summaries[i]
+		if summary.Text != "" {
+			lines = append(lines, leftFilesLine(job, e, summary.Text, slices.Contains(results, refOf(e))))
+		}
+		isSooner := first < 0 || summary.TimeLeft < summaries[first].TimeLeft
+		if summary.TooLarge && isSooner {
+			first = i
 		}
 	}
 	if len(lines) > maxLeftFilesLines {
 		lines = append(lines[:maxLeftFilesLines], "more of the job's processes have files too")
 	}
+	if first >= 0 && job.Terminal { // until then, the time has not begun to count
+		lines = append(lines, tooLargeWarning(processes[first], summaries[first].TimeLeft))
+	}
 	return lines, !slices.Contains(checked, false)
+}
+
+// tooLargeWarning starts with "warning: ", by which the Python package tells a warning from other lines.
+func tooLargeWarning(e api.ExecutorView, left time.Duration) string {
+	deadline := "now, because the worker's next cleanup deletes them"
+	if left >= time.Minute {
+		deadline = fmt.Sprintf("within %s, because the worker then deletes them (sooner if its disk fills up)",
+			model.FormatDuration(left.Truncate(time.Minute)))
+	}
+	return safetext.Line(fmt.Sprintf("warning: the job's files on %s exceed your share of worker.work_budget; "+
+		"download them %s", workerCell(io.Discard, e), deadline))
 }
 
 func leftFilesLine(job api.JobView, e api.ExecutorView, summary string, isResult bool) string {
