@@ -10,8 +10,9 @@ import (
 )
 
 // TempSuffix is appended to a file's name while its replacement is being written. A leftover file
-// with this suffix is from a crash and can be ignored.
-const TempSuffix = ".tmp"
+// with this suffix is from a crash and can be ignored. The suffix names Hearth, because Write deletes
+// such a file, also beside a path that a user has chosen.
+const TempSuffix = ".hearth-tmp"
 
 // Write atomically replaces the file at path with data, setting mode regardless of the umask. On
 // success, the content and the directory entry are durable. On error the old file remains, unless

@@ -151,3 +151,16 @@ func TestWrite_SyncsBeforeRename(t *testing.T) {
 	}
 	content(t, dir, map[string]string{"f": "old"})
 }
+
+func TestWrite_KeepsTheUsersOwnTemporaryFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "backup.snap")
+	if err := os.WriteFile(path+".tmp", []byte("mine"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := Write(path, []byte("new"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(path + ".tmp"); string(got) != "mine" {
+		t.Errorf("got %q and the error %v, want the file unchanged", got, err)
+	}
+}
