@@ -178,6 +178,13 @@ func TestCA_NeverOverwrites(t *testing.T) {
 			t.Errorf("issue into a directory without %q: got error %v, want ErrExists", gone, err)
 		}
 	}
+	other := filepath.Join(t.TempDir(), "out")
+	if err := errors.Join(os.Mkdir(other, 0o700), os.WriteFile(filepath.Join(other, tlsconf.RevokedFile), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.Issue(other, req); !errors.Is(err, ErrExists) {
+		t.Errorf("issue into a directory with a CRL: got error %v, want ErrExists", err)
+	}
 }
 
 func TestRenew_KeepsIdentityAndReplacesKey(t *testing.T) {

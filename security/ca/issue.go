@@ -69,7 +69,7 @@ func (a *Authority) Issue(out string, req Request) (*x509.Certificate, error) {
 	if err := datadir.Prepare(out); err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	if err := checkAbsent(out, BundleFile, NodeCertFile, NodeKeyFile, GossipKeyFile); err != nil {
+	if err := checkAbsent(out, BundleFile, NodeCertFile, NodeKeyFile, GossipKeyFile, tlsconf.RevokedFile); err != nil {
 		return nil, fmt.Errorf("%s: %w; use hearth operator ca renew to replace a certificate", what, err)
 	}
 	cert, key, err := a.sign(req, hosts, addrs)
