@@ -55,10 +55,9 @@ func (a *Archive) Write(location string) (err error) {
 			return err
 		}
 	}
-	leftOut := a.Listing.LeftOut(Ignored, TooLarge, InLargeDir, OutsideLink, Unreadable)
 	return errors.Join(
 		w.addText(rootsFile, 0o600, strings.Join(a.Roots, "\n")),
-		w.addText(leftOutFile, 0o600, strings.Join(leftOut, "\n")),
+		w.addText(leftOutFile, 0o600, strings.Join(a.leftOutNames(), "\n")),
 		w.addText(projectzip.SupportDir+"/sitecustomize.py", 0o600, siteCustomize),
 	)
 }

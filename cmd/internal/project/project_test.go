@@ -91,6 +91,7 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 		"an included key":       {script: "new .aws/a .aws/b ca.pem", include: ".aws/a ca.pem", want: ".aws/a ca.pem"},
 		"an included directory": {script: "echo d >.gitignore; big 60 d/a; new d/id_rsa ../x; ln -s ../../x d", include: "d", want: "d/a"},
 		"an included link":      {script: "new ../d/a ../d/.env; ln -s ../d .", include: "d", want: "d/a"},
+		"downloads":             {script: "new driver-20270104130000-0003/a app-20270104130000-0001-2/a driver-notes/a", want: "driver-notes/a"},
 		"the worker's names":    {script: "new stdout .hearth/roots .hearth-secret a/stdout", want: "a/stdout"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -103,6 +104,15 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 				t.Errorf("got %q, want %q: %v", got, tc.want, listing)
 			}
 		})
+	}
+}
+
+func TestLeftOutNames_ListsDirectoriesUntilTheLimit(t *testing.T) {
+	newProject(t, `printf 'data\nlarge' >.gitignore; new data/history/a data/.hidden secrets/db sent/id_rsa .venv/a
+		mkdir data/empty large; cd large; seq 5001 | xargs touch`)
+	got := strings.Join(list(t, ".").leftOutNames(), " ")
+	if want := "secrets/** sent/id_rsa data/ large/** data/empty/ data/history/ data/history/a"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -25,6 +25,7 @@ type Reason string
 const (
 	ToolState   Reason = "a virtual environment, cache or other local state"
 	Ignored     Reason = "ignored by Git"
+	Downloaded  Reason = "downloaded from a job"
 	Credentials Reason = "may hold a key or password"
 	TooLarge    Reason = "too large"
 	InLargeDir  Reason = "its directory has too much data"
@@ -48,6 +49,10 @@ const (
 		secret.* *.secret token.txt *password*.txt *.tfvars .snowflake rclone.conf krb5cc_* .*_history
 		!*.py !*.md !*.sql`
 )
+
+// downloadDir matches the directories that `hearth job download` creates by default. Each download would otherwise
+// enlarge the project.
+var downloadDir = regexp.MustCompile(`^(app|driver)-\d{14}-\d{4,}(-\w+)*$`)
 
 // credentialText matches a private key, as in the JSON file of a service account, and the secret in the file of
 // `hearth spark properties`. Such files can have any name, but are never larger than maxCredentialBytes.
@@ -171,6 +176,8 @@ func (r *Rules) checkEntry(name string) Reason {
 		return ToolState
 	case r.isHome && strings.HasPrefix(name, ".") && path.Dir(name) == ".": // every tool keeps its tokens there
 		return ToolState
+	case isDir && !r.isIncluded(name) && downloadDir.MatchString(base):
+		return Downloaded
 	case r.credentials.MatchPath(base, isDir):
 		return Credentials
 	case base == "secrets" && !exists(filepath.Join(location, "__init__.py")):
