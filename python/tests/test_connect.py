@@ -2,6 +2,7 @@ import os
 import shutil
 import sys
 import zipfile
+import zlib
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -57,32 +58,65 @@ def test_each_change_that_a_query_could_see_needs_a_new_session(tmp_path):
     (shop / "gone.py").unlink()
     write(shop, "2", "access.log", "new.png")
     second = Project(shop, pack(shop, "large.csv"))
-    assert first.differences(second) == ["access.log", "gone.py", "large.csv", "new.png"]
+    assert first.differences(second) == ["access.log", "gone.py", "new.png"]
 
 
 def test_a_query_learns_once_of_edits_and_of_new_files_beside_its_input(tmp_path):
     shop = tmp_path / "shop"
-    write(shop, "1", "early.py", "gone.py", "data/jan.csv", "days/d=1/a.csv")
-    archive = pack(shop, "data/large.csv")
-    write(shop, "2", "early.py", "data/large.csv")
+    write(shop, "1", "early.py", "gone.py", "saved.py", "data/jan.csv", "days/d=1/a.csv")
+    archive = pack(shop)
+    write(shop, "2", "early.py")
     os.utime(shop / "early.py", ns=(0, archive.stat().st_mtime_ns + 1))  # while the server was starting
     project = Project(shop, archive)
     (shop / "gone.py").unlink()
-    write(shop, "2", "data/feb.csv", "days/d=2/a.csv", "plot.png", "__pycache__/early.pyc")
-    assert project.new_edits() == ["data/feb.csv", "days/d=2/", "early.py", "gone.py"]
-    assert project.new_edits() == []
+    os.utime(shop / "saved.py", ns=(0, 0))
+    write(shop, "2", "data/feb.csv", "days/d=2/a.csv", "plot.png", "__pycache__/early.pyc", "report.ipynb")
+    changes = project.changes()
+    assert " ".join(sorted(changes)) == "data/feb.csv days/d=2/ days/d=2/a.csv early.py gone.py plot.png saved.py"
+    assert project.describe_changes(changes)["saved.py"] == f"1 0 {zlib.crc32(b'1')}"
+    assert project.accept(changes) == ["data/feb.csv", "early.py", "gone.py"]
+    assert project.changes() == {}
+    write(shop, "33", "early.py")
+    assert (list(project.changes()), project.accept(project.changes())) == (["early.py"], [])
 
 
-def test_a_sessions_own_output_is_no_edit_until_the_user_changes_it(tmp_path):
+def test_files_that_were_left_out_are_watched_but_virtual_environments_are_not(tmp_path):
     shop = tmp_path / "shop"
-    write(shop, "1", "data/in.csv", "ignored/old.csv")
-    project = Project(shop, pack(shop, "ignored/"))
-    assert (project.lacks_part_of("ignored"), project.lacks_part_of("ignored/new")) == (True, False)
-    write(shop, "1", "out/t/part-0")
-    project.note_fetched("out/t")
-    assert project.new_edits() == project.differences(Project(shop, pack(shop, "ignored/"))) == []
-    shutil.rmtree(shop / "out")
-    assert project.new_edits() == project.differences(Project(shop, pack(shop, "ignored/"))) == ["out/t/"]
+    write(shop, "1", "a.py")
+    archive = pack(shop, "data/\ndata/old.csv\nhuge/**")
+    write(shop, "1", "data/old.csv", "huge/a", "venv/lib/a.py")
+    os.utime(shop / "venv", ns=(0, 0))
+    project = Project(shop, archive)
+    assert sorted(project.describe()) == ["a.py", "data/", "data/old.csv", "huge/", "huge/**"]
+    write(shop, "22", "data/old.csv", "data/new.csv", "huge/b", "venv/lib/b.py")
+    assert sorted(project.changes()) == ["data/new.csv", "data/old.csv"]
+
+
+def test_a_new_directory_with_too_many_files_is_not_listed(monkeypatch, tmp_path):
+    monkeypatch.setattr("hearth_spark._project.MAX_NEW_ENTRIES", 3)
+    shop = tmp_path / "shop"
+    write(shop, "1", "a.py")
+    project = Project(shop, pack(shop))
+    write(shop, "1", *(f"many/{i}" for i in range(4)))
+    assert sorted(project.changes()) == ["many/", "many/**"]
+    project.accept(project.changes())
+    assert project.changes() == {}
+
+
+def test_download_needs_a_session():
+    with pytest.raises(hearth_spark.HearthError, match=r"call connect\(\) first"):
+        hearth_spark.download("out")
+
+
+def test_an_error_about_an_absolute_path_advises_the_relative_one(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    for error in (
+        "Path does not exist: file:%s/data/t. SQLSTATE: 42K03",
+        "Mkdirs failed to create file:%s/data/t/_temporary/0 (exists=false)",
+        "cannot write to %s/data/t, which this executor does not share",
+    ):
+        assert remedy(error % tmp_path, tmp_path).endswith('use the relative path "data/t"')
+    assert remedy(f'File "{tmp_path}/rules.py", line 1\nZeroDivisionError', tmp_path) == ""
 
 
 def test_an_error_about_something_local_gets_its_remedy(monkeypatch, tmp_path):

@@ -39,7 +39,8 @@ func (c Class) layout() (name string, sources []string) {
 	case ConnectServer:
 		return ".hearth-connect.java", []string{
 			"server/ConnectServer.java", "server/CatalogWatch.java", "server/ProjectMirror.java",
-			"server/StreamArtifacts.java", "server/Relay.java",
+			"server/ProjectOutput.java", "server/ProjectRequests.java", "server/StreamArtifacts.java",
+			"server/Relay.java",
 		}
 	case HistoryUI:
 		return ".hearth-history.java", []string{"server/HistoryUI.java", "server/Relay.java"}

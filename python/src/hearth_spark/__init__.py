@@ -13,7 +13,7 @@ Example:
     ```
 """
 
-from ._connect import connect
+from ._connect import connect, download
 from ._errors import HearthError, JobFailedError, JobNotFoundError
 from ._job import Job, get_job, submit
 
@@ -23,6 +23,7 @@ __all__ = [
     "JobFailedError",
     "JobNotFoundError",
     "connect",
+    "download",
     "get_job",
     "submit",
 ]

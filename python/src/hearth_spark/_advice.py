@@ -7,12 +7,16 @@ from pathlib import Path, PurePosixPath
 
 MISSING_MODULE = re.compile(r"ModuleNotFoundError: No module named '(\w+)")
 MISSING_FILE = re.compile(r"Path does not exist: file:(.+?)\. SQLSTATE|FileNotFoundError: \[Errno 2\] [\w ]+: '(.+)'")
+# What precedes a path in the errors of Hadoop, Python and HearthFileClient.java.
+FILE_ERROR = r"(?:file:/{0,2}|\[Errno \d+\] [\w -]+: '|cannot write to )"
 
 
 def remedy(message: str, project: Path | None) -> str:
     """Returns advice for an error about a module or a file that only this machine has, or else an empty string."""
     if match := MISSING_MODULE.search(message):
         return _for_module(match[1], project)
+    if advice := project and _for_absolute_path(message, project):
+        return advice
     if match := MISSING_FILE.search(message):
         local = _find_locally(PurePosixPath(match[1] or match[2]))
         if local is None:
@@ -23,10 +27,19 @@ def remedy(message: str, project: Path | None) -> str:
             starts_at_top = match[2] or not Path.cwd().is_relative_to(project)
             if starts_at_top and match[2] != name:
                 return f'on the cluster, this path must be relative to the top of the project: "{name}"'
-            if match[1] == str(local):
-                return f'the cluster has the project elsewhere, so use the relative path "{os.path.relpath(local)}"'
         return _how_to_send(local, project)
     return ""
+
+
+def _for_absolute_path(message: str, project: Path) -> str:
+    """Finds a path into the project in an error about a file. A traceback may name the project's modules too."""
+    match = re.search(FILE_ERROR + re.escape(str(project)) + r"/([^\s,;'\"]*[^\s,;'\".])", message)
+    if not match:
+        return ""
+    name = re.sub(r"/(_temporary|_delta_log|\.spark-staging).*", "", match[1])
+    start = Path.cwd() if Path.cwd().is_relative_to(project) and "Errno" not in match[0] else project
+    relative = os.path.relpath(project / name, start)
+    return f'the cluster has its copy of the project elsewhere, so use the relative path "{relative}"'
 
 
 def _for_module(name: str, project: Path | None) -> str:

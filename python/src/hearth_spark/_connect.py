@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import functools
+import os
 import re
 import shlex
 import sys
@@ -16,6 +17,7 @@ from . import _cli
 from ._cli import StrPath
 from ._cluster import Cluster, choose, pin
 from ._errors import HearthError
+from ._job import Job
 from ._log import log
 from ._project import Project, some, warn_about_imported_edits
 
@@ -67,8 +69,9 @@ def connect(
     A process has one session. That session and its streaming queries end when it is replaced, or when Python exits.
 
     Args:
-        project: A directory whose modules, files and dependencies your queries and UDFs use. If the current directory
-            lies within it, Spark's relative paths start there, so each such directory gets its own server.
+        project: A directory whose modules, files and dependencies your queries and UDFs use. The server gets a copy,
+            and what Spark writes there stays on the cluster until you `download` it. If the current directory lies
+            within the project, Spark's relative paths start there, so each such directory gets its own server.
         include: Files or directories of the project to send although they are large, or Git ignores them.
         requirements: A requirements file or a `pylock.toml`, for your UDFs.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
@@ -111,6 +114,36 @@ def connect(
     if directory:
         warn_about_imported_edits(directory)
     return spark
+
+
+def download(path: StrPath, *, out: StrPath | None = None, force: bool = False, max_size: str | None = None) -> Path:
+    """Fetches what Spark has written to a relative path on the server of `connect`, like `hearth job download`.
+
+    Args:
+        path: A file or directory, as your queries name it.
+        out: The local directory that stands for the top of the project. The default is a new directory in the current
+            one, which is named after the server's job.
+        force: Whether to replace a different dataset in `out`. It is replaced as a whole, after the transfer.
+        max_size: The limit for all files together. The default is `"10g"`.
+
+    Returns:
+        The path of the local copy.
+
+    Raises:
+        HearthError: There is no session, Spark has written nothing there, or `out` has a different dataset.
+
+    Example:
+        ```python
+        spark.range(5).write.parquet("out/numbers")
+        pandas.read_parquet(hearth_spark.download("out/numbers"))
+        ```
+    """
+    session = _current
+    if session is None:
+        raise HearthError("this process has no session: call connect() first, or get_job(ID).download(path)")
+    name = os.path.normpath(session.start / path)
+    server = Job(session.server["job"], _cluster=session.cluster)
+    return server.download(name, out=out, force=force, max_size=max_size) / name
 
 
 def _absolute(path: StrPath | None) -> Path | None:
@@ -177,14 +210,13 @@ def _close() -> None:
 def _is_up_to_date(session: Session, archive: Path) -> bool:
     if session.project is None:
         return True
+    session.report_changes()  # with checksums, which tell a downloaded file from an edited one
     latest = Project(session.project.directory, archive)
     if changed := session.project.differences(latest):
         own = [name for name in changed if not name.startswith(".hearth/")]
         log.info("opening a new session, because of changes to %s", some(own) or "the project's packages")
         return False
-    latest.continue_from(session.project)
-    session.project = latest  # a file may have been saved without a change
-    session.mirror_project()  # another notebook may have sent another version meanwhile
+    session.use_project(latest)  # a file that is not sent may have changed
     return True
 
 

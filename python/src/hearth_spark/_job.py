@@ -88,8 +88,8 @@ class Job:
 
         Args:
             *paths: Files or directories, relative to the job's directory. The default is all new and changed files.
-            out: The local directory. The default is named after the job's ID.
-            force: Whether to replace local files that differ.
+            out: The local directory. The default is a new one, which is named after the job's ID.
+            force: Whether to replace local files that differ. A dataset is replaced as a whole, after the transfer.
             max_size: The limit for all files together. The default is `"10g"`.
 
         Returns:

@@ -1,4 +1,4 @@
-"""Compares the versions of a notebook's project."""
+"""Compares a notebook's project with the version that its session has."""
 
 import inspect
 import os
@@ -7,7 +7,8 @@ import sys
 import time
 import warnings
 import zipfile
-from collections.abc import Iterator
+import zlib
+from collections import deque
 from contextlib import suppress
 from pathlib import Path
 
@@ -16,86 +17,149 @@ IMPORT_TIME = time.time()
 
 # This entry of the archive lists the paths that were not sent. Spark refuses to read a directory that lacks one.
 LEFT_OUT = ".hearth/left-out"
+# This follows the name of a directory that has too many entries to list.
+UNLISTED = "**"
+
+# A scan takes a few microseconds for each entry, so it enters new directories only up to this many more entries.
+MAX_NEW_ENTRIES = 5_000
+MAX_CHECKSUM_BYTES = 10 << 20
+
+# The size and the modification time of a file. A directory, whose name ends with a slash, has DIRECTORY.
+Stamp = tuple[int, int]
+DIRECTORY = (-1, 0)
+UNREADABLE = (0, 0)
 
 
 class Project:
-    """One version of a directory, as the hearth command has packed it into an archive."""
+    """One version of a directory, as the hearth command has packed it into an archive.
+
+    It describes files in the way that ProjectMirror.java expects.
+    """
 
     def __init__(self, directory: Path, archive: Path) -> None:
         self.directory = directory
         with zipfile.ZipFile(archive) as packed:
             entries = {entry.filename: (entry.CRC, entry.file_size) for entry in packed.infolist()}
-            self._left_out = set(packed.read(LEFT_OUT).decode().splitlines())
+            left_out = packed.read(LEFT_OUT).decode().split("\n")
         del entries[LEFT_OUT]
         self._checksums = {name: value for name, value in entries.items() if not name.endswith("/")}
-        self._directories = {posixpath.dirname(name.rstrip("/")) for name in entries}
         self._kinds = {_kind(name) for name in entries}
-        self._known = entries.keys() | self._left_out
+        self._stamps = {name: self._stamp_of(name) for name in [*left_out, *entries] if name}
+        self._stamps |= {name.removesuffix(UNLISTED): DIRECTORY for name in left_out if name.endswith("/" + UNLISTED)}
         # The server may have taken minutes to start since the archive was written.
         packed_at = archive.stat().st_mtime_ns
-        self._modified = {name: min(self._modified_at(name), packed_at) for name in self._checksums}
-        # The datasets that the session has written and downloaded, each with the times of its files.
-        self._fetched: dict[str, dict[Path, int]] = {}
-        # The archive does not list virtual environments and key files.
-        self._reported = {name for name in self._additions() if self._modified_at(name) <= packed_at}
+        for name, (_, size) in self._checksums.items():
+            self._stamps[name] = size, min(self._stamps[name][1], packed_at)
+        # The archive does not list virtual environments and the like, and nothing watches them.
+        self._unrelated: set[str] = set()
+        unknown = self._scan().keys() - self._stamps.keys()
+        self._unrelated = {name for name in unknown if self._was_unrelated(name, packed_at)}
+        self._warned_of: set[str] = set()
+
+    def __len__(self) -> int:
+        return len(self._stamps)
 
     def differences(self, newer: "Project") -> list[str]:
         """Returns the paths because of which a session with this version cannot stand for a newer one."""
-        changed = {name for name, _ in self._checksums.items() ^ newer._checksums.items()}
-        return sorted(self._apart_from_output(changed | (self._left_out ^ newer._left_out)))
+        return sorted({name for name, _ in self._checksums.items() ^ newer._checksums.items()})
 
-    def continue_from(self, older: "Project") -> None:
-        """Takes over a session from a version that has no differences."""
-        self._fetched = older._fetched
+    def describe(self) -> dict[str, str]:
+        """Describes every path of the version, whether it was sent or not."""
+        checksums = {name: checksum for name, (checksum, _) in self._checksums.items()}
+        return {name: _describe(stamp, checksums.get(name)) for name, stamp in self._stamps.items()}
 
-    def new_edits(self) -> list[str]:
-        """Returns the paths that were written, removed or added since the packing. It returns each only once."""
-        edited = {name for name, before in self._modified.items() if self._modified_at(name) != before}
-        edits = self._apart_from_output(edited | set(self._additions())) - self._reported
-        self._reported |= edits
+    def changes(self) -> dict[str, Stamp | None]:
+        """Returns the paths that were written, added or removed (None) since the last call of accept."""
+        now = self._scan()
+        if now == self._stamps:
+            return {}
+        removed = dict.fromkeys(self._stamps.keys() - now.keys())
+        return removed | {name: stamp for name, stamp in now.items() if self._stamps.get(name) != stamp}
+
+    def describe_changes(self, changes: dict[str, Stamp | None]) -> dict[str, str | None]:
+        return {name: stamp and _describe(stamp, self._checksum_of(name, stamp)) for name, stamp in changes.items()}
+
+    def accept(self, changes: dict[str, Stamp | None]) -> list[str]:
+        """Notes that the server knows of changes. It returns those that the session's UDFs may miss, each once."""
+        edits = {name for name, stamp in changes.items() if self._is_edit(name, stamp)} - self._warned_of
+        self._warned_of |= edits
+        for name, stamp in changes.items():
+            if stamp:
+                self._stamps[name] = stamp
+            else:
+                del self._stamps[name]
         return sorted(edits)
 
-    def note_fetched(self, dataset: str) -> None:
-        """Records that a directory has come from the server, so that its present files are no edits."""
-        self._fetched[dataset + "/"] = self._times_in(dataset)
+    def _is_edit(self, name: str, stamp: Stamp | None) -> bool:
+        """A new file counts if it resembles its siblings, as feb.csv does beside jan.csv, and plot.png does not."""
+        if name in self._checksums:
+            return stamp is None or self._checksum_of(name, stamp) != self._checksums[name][0]
+        is_new_file = name not in self._stamps and stamp != DIRECTORY
+        return is_new_file and _kind(name) in self._kinds
 
-    def lacks_part_of(self, dataset: str) -> bool:
-        """Reports whether this machine has files of a directory that the server lacks."""
-        is_left_out = any(_overlap(dataset + "/", name) for name in self._left_out if not _is_hidden(name))
-        return is_left_out and dataset + "/" not in self._fetched and bool(self._times_in(dataset))
+    def _scan(self) -> dict[str, Stamp]:
+        found = {name: stamp for name, stamp in self._stamps.items() if name.startswith(".hearth/")}
+        limit = len(self._stamps) + MAX_NEW_ENTRIES
+        directories = deque([""])
+        while directories:
+            directory = directories.popleft()
+            children = {} if directory + UNLISTED in self._stamps else self._list(directory)
+            too_many = directory and directory not in self._stamps and len(found) + len(children) > limit
+            if too_many or directory + UNLISTED in self._stamps:
+                found[directory + UNLISTED] = DIRECTORY
+                continue
+            found |= children
+            directories += [name for name, stamp in children.items() if stamp is DIRECTORY]
+        return found
 
-    def _apart_from_output(self, names: set[str]) -> set[str]:
-        """Replaces the names that belong to a fetched dataset with that dataset, if the user has changed it."""
-        others = {name for name in names if not any(_overlap(name, dataset) for dataset in self._fetched)}
-        return others | {dataset for dataset, times in self._fetched.items() if times != self._times_in(dataset)}
+    def _list(self, directory: str) -> dict[str, Stamp]:
+        found = {}
+        with suppress(OSError), os.scandir(self.directory / directory) as children:
+            for child in children:
+                name = directory + child.name + ("/" if child.is_dir() else "")
+                if name not in self._stamps and (name in self._unrelated or _is_scratch(child.name)):
+                    continue
+                try:
+                    status = child.stat()
+                except OSError:  # a broken link
+                    found[name] = UNREADABLE
+                    continue
+                found[name] = DIRECTORY if name[-1] == "/" else (status.st_size, status.st_mtime_ns)
+        return found
 
-    def _times_in(self, dataset: str) -> dict[Path, int]:
-        return {file: self._modified_at(str(file)) for file in (self.directory / dataset).rglob("*") if file.is_file()}
-
-    def _additions(self) -> Iterator[str]:
-        """Yields the new entries that a query over their siblings would read, such as feb.csv beside jan.csv."""
-        for directory in self._directories:
-            with suppress(OSError), os.scandir(self.directory / directory) as children:
-                for child in children:
-                    name = posixpath.join(directory, child.name) + ("/" if child.is_dir() else "")
-                    if name not in self._known and _kind(name) in self._kinds and not _is_hidden(name):
-                        yield name
-
-    def _modified_at(self, name: str) -> int:
+    def _stamp_of(self, name: str) -> Stamp:
+        if name.endswith(("/", "/" + UNLISTED)):
+            return DIRECTORY
         try:
-            return (self.directory / name).stat().st_mtime_ns
+            status = (self.directory / name).stat()
         except OSError:
-            return 0
+            return UNREADABLE
+        return status.st_size, status.st_mtime_ns
+
+    def _was_unrelated(self, name: str, packed_at: int) -> bool:
+        """Reports whether the hearth command has seen a path, and has neither sent nor listed it."""
+        try:
+            return (self.directory / name).stat().st_mtime_ns <= packed_at
+        except OSError:
+            return False
+
+    def _checksum_of(self, name: str, stamp: Stamp) -> int | None:
+        if stamp == DIRECTORY or stamp[0] > MAX_CHECKSUM_BYTES or not (self.directory / name).is_file():
+            return None
+        try:
+            return zlib.crc32((self.directory / name).read_bytes())
+        except OSError:
+            return None
 
 
-def _is_hidden(name: str) -> bool:
-    """Reports whether Spark skips a file or directory."""
-    return posixpath.basename(name.rstrip("/")).startswith((".", "_"))
+def _describe(stamp: Stamp, checksum: int | None) -> str:
+    fields = stamp if checksum is None else (*stamp, checksum)
+    return "" if stamp == DIRECTORY else " ".join(map(str, fields))
 
 
-def _overlap(a: str, b: str) -> bool:
-    """Reports whether one name lies within the other. That of a directory ends with a slash."""
-    return (a.endswith("/") and b.startswith(a)) or (b.endswith("/") and a.startswith(b))
+def _is_scratch(base: str) -> bool:
+    """Reports whether a new entry is one that tools write all the time, and that no query reads."""
+    return base.startswith(".") or base.endswith(".ipynb") or base == "__pycache__"
 
 
 def _kind(name: str) -> tuple[str, str]:

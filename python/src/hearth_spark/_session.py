@@ -3,22 +3,23 @@
 import atexit
 import json
 import os
+import re
+import shlex
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial, wraps
+from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
 import grpc
 from pyspark.errors import PySparkException
 from pyspark.sql import is_remote
 from pyspark.sql.connect.client import ChannelBuilder, SparkConnectClient
 from pyspark.sql.connect.client.retries import DefaultPolicy
-from pyspark.sql.connect.readwriter import DataFrameReader, DataFrameWriter
 from pyspark.sql.connect.session import SparkSession
 from pyspark.sql.functions import udtf
 from pyspark.sql.types import IntegerType, StructType
@@ -29,7 +30,6 @@ from ._cluster import Cluster
 from ._errors import HearthError
 from ._failover import FailoverChannel
 from ._log import log
-from ._paths import Effect, Paths
 from ._project import Project, some
 
 CHANNEL_OPTIONS = [
@@ -41,15 +41,15 @@ CHANNEL_OPTIONS = [
     ("grpc.http2.max_pings_without_data", 0),
 ]
 
-# A query looks for edits at most this often, because that visits each file of the project.
-EDIT_CHECK_SECONDS = 1.0
-
-# An overwrite in these formats deletes the earlier files. A table format such as Delta Lake only adds files.
-FILE_FORMATS = ("avro", "csv", "json", "orc", "parquet", "text", "xml")
+# Each query looks for changes in the project. That would slow the queries of a project with more entries than this,
+# so they look at most once in CHECK_SECONDS.
+MAX_ENTRIES_TO_CHECK = 12_000
+CHECK_SECONDS = 1.0
 
 _warned_of_catalog = False
 
-_sessions: "dict[SparkSession, Session]" = {}  # those that are open
+# For each server, the paths of which this process has said that Spark has written them.
+_announced: dict[str, set[str]] = {}
 
 
 class MastersChannelBuilder(ChannelBuilder):
@@ -85,65 +85,120 @@ class Session:
         self.cluster = cluster
         self.server = server
         self.project = Project(project, archive) if project else None
-        self._next_edit_check = 0.0
-        self._channels = MastersChannelBuilder(server)
-        self.spark = SparkSession.builder.channelBuilder(self._channels).create()
+        # The server starts relative paths in the current directory, if that is part of the project.
+        self.start = Path()
+        if project and Path.cwd().is_relative_to(project):
+            self.start = Path.cwd().relative_to(project)
+        self._project_lock = threading.RLock()
+        self._project_version = 0
+        self._next_check = 0.0
+        self.spark = SparkSession.builder.channelBuilder(MastersChannelBuilder(server)).create()
         # PySpark would leave the session on the server for an hour.
         self._watchdog = _start_watchdog(server, self.spark.session_id)
         atexit.register(self.close)
         try:
-            sees_project = self._send_first_requests(archive)
+            self._send_first_requests(archive)
         except BaseException:  # also Ctrl-C, which must not leave an active session without its project
             self.close()
             raise
-        # PySpark has no hooks for the end of a query or for an error.
+        # PySpark has no hooks for the start or the end of a query, or for an error.
         client = self.spark.client
+        client._analyze = partial(self._analyze, client._analyze)
+        client._execute_and_fetch_as_iterator = partial(self._start_query, client._execute_and_fetch_as_iterator)
         client._execute_and_fetch = partial(self._execute, client._execute_and_fetch)
         client._handle_error = partial(self._explain, client._handle_error)
-        self.paths = Paths(project, server["job"], cluster.call, sees_project)
-        _sessions[self.spark] = self
 
-    def _send_first_requests(self, archive: Path) -> bool:
-        """Reports whether the server sees the project's own directory."""
+    def _send_first_requests(self, archive: Path) -> None:
         try:
-            sees_project: bool = self.spark.conf.get("spark.hearth.seesProject", None) != "false"
+            self._started_ms = self._ask("clock")["ms"]
             if self.project:  # HearthSessions.java finds the copies of the archive by this name
                 named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
                 self.spark.addArtifact(named.as_uri() + "#" + ".hearth-project", archive=True)
-                self.mirror_project()
+                self.use_project(self.project)
         except (PySparkException, grpc.RpcError) as error:
             raise HearthError(f"cannot open a session on {self.server['job']}: {error}") from error
-        return sees_project
 
-    def _ping(self) -> None:
-        self.spark.conf.get("spark.app.name")
+    def _ask(self, operation: str, **arguments: Any) -> Any:
+        """Sends a request to ProjectRequests.java."""
+        request = json.dumps({"operation": operation, **arguments})
+        response = json.loads(self.spark.conf.get("spark.hearth.project", request))
+        if "error" in response:
+            raise HearthError(f"cannot update the server's copy of the project: {response['error']}")
+        return response
 
-    def mirror_project(self) -> None:
-        """Makes the server copy this session's project to its working directory."""
-        self._tell_server("hearth-project", self.spark.client._server_session_id)
+    def use_project(self, project: Project) -> None:
+        """Updates the server's directory, given a version that has the same files as this session's archive."""
+        with self._project_lock:
+            response = self._ask("copy", session=self.spark.client._server_session_id, files=project.describe())
+            self.project, self._project_version = project, response["version"]
+        for name in response["replaced"]:
+            _announced.get(self.server["job"], set()).discard(name)
+            log.warning(
+                "the server now has your version of %s, because you have changed it since Spark wrote there. "
+                'To get Spark\'s version, call hearth_spark.download("%s")',
+                *(self._for_spark(name), self._for_spark("hearth-replaced/" + name)),
+            )
 
-    def note_fetched(self, dataset: str) -> None:
-        """Records on both sides that this machine has a copy of a directory that a query has written."""
-        assert self.project
-        self.project.note_fetched(dataset)
-        self._tell_server("hearth-fetched", quote(dataset))
+    def report_changes(self) -> list[str]:
+        """Tells the server what has changed in the project. It returns the edits that the user should hear of."""
+        with self._project_lock:
+            changes = self.project.changes() if self.project else None
+            if not self.project or not changes:
+                return []
+            self._ask("report", files=self.project.describe_changes(changes))
+            return self.project.accept(changes)
 
-    def _tell_server(self, header: str, value: str) -> None:
-        self._channels.set(header, value)
-        try:
-            self._ping()
-        finally:
-            self._channels.set(header, "")
+    def _check_project(self) -> None:
+        if self.project is None:
+            return
+        if len(self.project) > MAX_ENTRIES_TO_CHECK and time.monotonic() < self._next_check:
+            return
+        if edited := self.report_changes():
+            log.warning("this session lacks your changes to %s until you call connect() again", some(edited))
+        self._next_check = time.monotonic() + CHECK_SECONDS
+
+    def _analyze(self, analyze: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        self._check_project()
+        return analyze(*args, **kwargs)
+
+    def _start_query(self, start: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
+        self._check_project()
+        if self.project:  # HearthProject.java refuses the files that have changed since this version
+            request.tags.append("hearth-project-" + str(self._project_version))
+        return start(request, *args, **kwargs)
 
     def _execute(self, execute: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
-        global _warned_of_catalog
-        if self.project and time.monotonic() >= self._next_edit_check:
-            self._next_edit_check = time.monotonic() + EDIT_CHECK_SECONDS
-            if edited := self.project.new_edits():
-                log.warning("this session lacks your changes to %s until you call connect() again", some(edited))
         result = execute(request, *args, **kwargs)
-        if _warned_of_catalog or not _may_create_table(request.plan):
-            return result
+        with suppress(PySparkException):  # the query has succeeded, and the next one will report a lost server
+            if request.plan.HasField("command"):
+                self._announce_output()
+            if _may_create_table(request.plan):
+                self._warn_of_catalog()
+        return result
+
+    def _announce_output(self) -> None:
+        job = self.server["job"]
+        announced = _announced.setdefault(job, set())
+        written = self._ask("output", since=self._started_ms, known=list(announced))["paths"]
+        # A program that writes one partition after another gets one message.
+        names = sorted({re.sub(r"(/[^/]+=[^/]*)+$", "", name) for name in written})
+        announced.update(names)
+        if names:
+            paths = [self._for_spark(name) for name in names]
+            log.warning(
+                "Spark has written %s on the cluster, not on this machine. Queries can read it until your server "
+                'stops, usually after an idle hour. For a copy, call hearth_spark.download("%s"), or run `%s`',
+                *(some(paths), paths[0], shlex.join(["hearth", "job", "download", job, names[0]])),
+            )
+
+    def _for_spark(self, name: str) -> str:
+        """Returns the path by which queries know an entry of the server's directory."""
+        return os.path.relpath(Path("/", name), "/" / self.start)
+
+    def _warn_of_catalog(self) -> None:
+        global _warned_of_catalog
+        if _warned_of_catalog:
+            return
         if table := self.spark.conf.get("spark.hearth.shortLivedTable", None):
             _warned_of_catalog = True
             log.warning(
@@ -152,7 +207,6 @@ class Session:
                 "https://hearthd.github.io/hearth/operators/iceberg/",
                 table,
             )
-        return result
 
     def _explain(self, raise_error: Callable[..., None], *args: Any, **kwargs: Any) -> None:
         try:
@@ -171,7 +225,7 @@ class Session:
         if self.spark.is_stopped:
             return False
         try:
-            self._ping()
+            self.spark.conf.get("spark.app.name")
         except PySparkException:
             return False
         return True
@@ -197,67 +251,15 @@ class Session:
     def close(self) -> None:
         """Stops the session, even if its server is gone."""
         atexit.unregister(self.close)
-        _sessions.pop(self.spark, None)
         with self._watchdog:
             self._watchdog.kill()
-        for hook in "_handle_error", "_execute_and_fetch":  # PySpark uses even a closed client when Python exits
+        # PySpark uses even a closed client when Python exits.
+        for hook in "_analyze", "_execute_and_fetch_as_iterator", "_execute_and_fetch", "_handle_error":
             vars(self.spark.client).pop(hook, None)
         if not self.spark.is_stopped:
             _release(self.spark.client)
         self.spark.release_session_on_close = False
         self.spark.stop()
-
-
-# All of PySpark's readers and writers of files, such as csv(), end in these two methods.
-_load, _save = DataFrameReader.load, DataFrameWriter.save
-
-
-@wraps(_load)
-def _load_from_project(reader: Any, path: Any = None, *args: Any, **kwargs: Any) -> Any:
-    session = _sessions.get(reader._client)
-    if session and isinstance(path, str):
-        path = session.paths.for_server(path)
-    elif session and isinstance(path, list):
-        path = [session.paths.for_server(each) for each in path]
-    return _load(reader, path, *args, **kwargs)
-
-
-@wraps(_save)
-def _save_to_project(
-    writer: Any, path: Any = None, format: str | None = None, mode: str | None = None, *args: Any, **kwargs: Any
-) -> None:
-    session = _sessions.get(writer._spark)
-    if not session or not isinstance(path, str):
-        _save(writer, path, format, mode, *args, **kwargs)
-        return
-    on_server = session.paths.for_server(path)
-    dataset = session.paths.dataset(on_server)
-    if dataset is None:
-        _save(writer, on_server, format, mode, *args, **kwargs)
-        return
-    effect = _effect(writer, format, mode, kwargs)
-    if session.project and effect is not Effect.REPLACE and session.project.lacks_part_of(dataset):
-        raise HearthError(
-            f"{dataset} was not sent with the project, so this write would leave an incomplete copy on the cluster; "
-            f'add include=["{dataset}"] to connect(), or use shared storage'
-        )
-    _save(writer, on_server, format, mode, *args, **kwargs)
-    if session.paths.fetch(dataset, path, effect):
-        session.note_fetched(dataset)
-
-
-DataFrameReader.load, DataFrameWriter.save = _load_from_project, _save_to_project
-
-
-def _effect(writer: Any, format: str | None, mode: str | None, options: dict[str, Any]) -> Effect:
-    """Takes the arguments of save(), which override what the writer has."""
-    write = writer._write
-    is_overwrite = (mode or write.mode or "").lower() == "overwrite"
-    if not is_overwrite or (format or write.source or "parquet").lower() not in FILE_FORMATS:
-        return Effect.ADD
-    options = {name.lower(): value for name, value in (write.options | options).items()}
-    scope = options.get("partitionoverwritemode") or writer._spark.conf.get("spark.sql.sources.partitionOverwriteMode")
-    return Effect.REPLACE_PARTITIONS if scope.lower() == "dynamic" else Effect.REPLACE
 
 
 def _may_create_table(plan: Any) -> bool:

@@ -72,8 +72,7 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
     try {
       parallelism = new HearthParallelism(context);
       HearthBarrierGate.configure(conf);
-      String others = conf.get(EXTENSIONS, "");
-      conf.set(EXTENSIONS, others.isEmpty() ? "HearthSmallWrites" : others + ",HearthSmallWrites");
+      addExtension(conf, "HearthSmallWrites");
     } catch (Throwable e) {
       warn(e);
     }
@@ -94,6 +93,12 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
             + "="
             + conf.get(DYNAMIC, "false")
             + ". Upgrade Hearth, or choose another release with --spark-version.");
+  }
+
+  /** Spark reads the property when it creates the first SQL session. */
+  static void addExtension(SparkConf conf, String extension) {
+    String others = conf.get(EXTENSIONS, "");
+    conf.set(EXTENSIONS, others.isEmpty() ? extension : others + "," + extension);
   }
 
   /** Executors get the driver's properties, and need not have the plugin's class. */

@@ -53,11 +53,6 @@ public class HearthDifferences extends SparkListener implements SparkPlugin, Dri
     checkMaster();
     checkStartupProperties(context.conf());
     checkTimeZone(context.conf());
-    try {
-      HearthProjectFileSystem.install(context.hadoopConfiguration());
-    } catch (IOException e) {
-      warn("Spark will not notice if an input lacks files that were not sent: " + e);
-    }
     return Collections.emptyMap();
   }
 

@@ -45,9 +45,16 @@ public class HearthFileClient implements ExecutorPlugin {
   /** It is null if this executor can use the directory without help. */
   private static volatile String driverDir;
 
+  /** It is null unless this executor sees the driver's directory. */
+  private static volatile String sharedDir;
+
   public void init(PluginContext context, Map conf) {
     String dir = (String) conf.get("dir");
-    driverDir = new File(dir, ".hearth-driver.java").canWrite() ? null : dir;
+    if (new File(dir, ".hearth-driver.java").canWrite()) {
+      sharedDir = dir;
+    } else {
+      driverDir = dir;
+    }
     driver = context;
   }
 
@@ -60,6 +67,16 @@ public class HearthFileClient implements ExecutorPlugin {
     }
     requireSharedOutput(path);
     return false;
+  }
+
+  /** Only the driver knows whether a directory is complete, even if this executor can list it. */
+  public static boolean isListedRemotely(FileSystem fs, Path path) throws IOException {
+    String absolute = new Path(fs.getWorkingDirectory(), path).toUri().getPath();
+    boolean isShared = sharedDir != null && absolute.startsWith(sharedDir + "/");
+    if (isShared && !absolute.contains("/.hearth") && !absolute.contains("/_temporary/")) {
+      ask("check", "." + absolute.substring(sharedDir.length()));
+    }
+    return isRemote(fs, path);
   }
 
   /**
@@ -130,6 +147,9 @@ public class HearthFileClient implements ExecutorPlugin {
       throw new InterruptedIOException("interrupted while waiting for the driver's " + name);
     } catch (Exception e) {
       response = e;
+    }
+    if (response instanceof HearthProject.IncompleteInput) {
+      throw (HearthProject.IncompleteInput) response;
     }
     if (response instanceof FileNotFoundException) {
       throw new FileNotFoundException(((Exception) response).getMessage());

@@ -103,12 +103,13 @@ class HearthFileHooks implements ClassFileTransformer {
     public void visitCode() {
       super.visitCode();
       Type[] args = Type.getArgumentTypes(descriptor);
+      String test = name.equals("listStatus") ? "isListedRemotely" : "isRemote";
       visitInsn(Opcodes.ICONST_0);
       for (int i = 1; i < args.length && args[i].getDescriptor().equals(PATH); i++) {
         visitVarInsn(Opcodes.ALOAD, 0);
         visitVarInsn(Opcodes.ALOAD, i);
         visitMethodInsn(
-            Opcodes.INVOKESTATIC, "HearthFileClient", "isRemote", "(" + FS + PATH + ")Z", false);
+            Opcodes.INVOKESTATIC, "HearthFileClient", test, "(" + FS + PATH + ")Z", false);
         visitInsn(Opcodes.IOR);
       }
       Label original = new Label();

@@ -51,7 +51,22 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
     if (!context.master().startsWith("spark://")) {
       HearthAllocation.removeFromPlugins(context.conf(), "HearthFiles");
     }
+    guardProject();
     return Collections.singletonMap("dir", DIR.getPath());
+  }
+
+  private void guardProject() {
+    try {
+      HearthProject.start(context);
+      HearthProjectFileSystem.install(context.hadoopConfiguration());
+      HearthAllocation.addExtension(context.conf(), "HearthProjectRules");
+    } catch (IOException e) {
+      if (new File(".hearth/left-out").length() > 0L || new File(".hearth-connect.java").exists()) {
+        System.err.println(
+            "WARNING: Hearth: Spark will not notice if an input lacks files that were not sent: "
+                + e.getMessage());
+      }
+    }
   }
 
   /** Returns an exception as the response, because Spark would log and wrap one that is thrown. */
@@ -62,6 +77,8 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
     } catch (NoSuchFileException e) {
       return new FileNotFoundException("File " + e.getFile() + " does not exist");
     } catch (IOException e) {
+      return e;
+    } catch (HearthProject.IncompleteInput e) {
       return e;
     }
   }
@@ -97,10 +114,11 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
       case "status":
         return new Status(file);
       case "list":
-        if (local() instanceof HearthProjectFileSystem) {
-          local().listStatus(new Path(file.getPath())); // fails if a part was not sent
-        }
+        requireComplete(file);
         return list(file);
+      case "check":
+        requireComplete(file);
+        return Boolean.TRUE;
       case "mkdirs":
         return Boolean.valueOf(file.mkdirs() || file.isDirectory());
       case "create":
@@ -122,6 +140,12 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
         return Boolean.TRUE;
       default:
         throw new IOException("the driver's version of Hearth cannot " + operation + " a file");
+    }
+  }
+
+  private void requireComplete(File file) throws IOException {
+    if (local() instanceof HearthProjectFileSystem) {
+      HearthProject.requireComplete(HearthProject.nameOf(file.toPath().normalize().toString()));
     }
   }
 

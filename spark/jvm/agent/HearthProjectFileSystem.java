@@ -1,34 +1,31 @@
 import java.io.File;
 import java.io.IOException;
-import java.nio.file.Files;
-import java.util.ArrayList;
-import java.util.List;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.*;
+import org.apache.hadoop.fs.permission.FsPermission;
 
 /**
- * The local file system of a driver with a project. It refuses to list a directory or expand a glob
- * if a part of the result stayed on the user's machine, because Spark would take the rest for the
- * whole input (ADR 0045).
+ * The local file system of a cluster-mode driver. It asks HearthProject before each read and write
+ * in the driver's directory.
+ *
+ * <p>A path that only the user's machine has looks like a directory that cannot be listed. So a
+ * reader fails instead of finding nothing, and an overwrite deletes the path first, as it would on
+ * that machine.
  */
 public class HearthProjectFileSystem extends LocalFileSystem {
-  private static final String DIR = new File("").getAbsolutePath() + "/";
-  private static final File LEFT_OUT = new File(".hearth/left-out");
-
-  /** The left-out paths that no longer matter, because the program has deleted their directory. */
-  private static final Set DELETED = ConcurrentHashMap.newKeySet();
+  /** Matches the directories that a writer creates in its dataset before it writes any rows. */
+  private static final Pattern STAGING =
+      Pattern.compile("(.*?)/(_temporary|_delta_log|\\.spark-staging-[^/]*|\\.hive-staging[^/]*)/");
 
   /** The file system that this one has replaced, which is Hive's in most builds of Spark. */
   private FileSystem original;
 
   /** Replaces the instance in Hadoop's cache. A property would also reach the executors. */
   static void install(Configuration conf) throws IOException {
-    boolean getsProjectLater = new File(".hearth-connect.java").exists();
-    boolean needed = LEFT_OUT.length() > 0L || getsProjectLater;
-    if (!needed || conf.get("fs.file.impl") != null) {
-      return;
+    if (conf.get("fs.file.impl") != null || conf.getBoolean("fs.file.impl.disable.cache", false)) {
+      throw new IOException("the job has configured its own local file system");
     }
     FileSystem original = FileSystem.getLocal(conf);
     if (original instanceof HearthProjectFileSystem) {
@@ -44,92 +41,116 @@ public class HearthProjectFileSystem extends LocalFileSystem {
     ((HearthProjectFileSystem) cached).original = original;
   }
 
+  /** Stays in Hadoop's cache, because many programs close the shared instance after each use. */
+  public void close() {
+    processDeleteOnExit();
+  }
+
+  private String nameOf(Path path) {
+    return HearthProject.nameOf(pathToFile(path).getPath());
+  }
+
+  /** With a stream's log, Spark would read that through another API, and find it empty. */
+  private boolean isMissing(Path path) {
+    return !path.getName().equals("_spark_metadata") && HearthProject.isMissing(nameOf(path));
+  }
+
+  public boolean exists(Path path) throws IOException {
+    return isMissing(path) || super.exists(path);
+  }
+
+  public FileStatus getFileStatus(Path path) throws IOException {
+    if (isMissing(path)) {
+      return new FileStatus(0L, true, 1, 0L, 0L, makeQualified(path));
+    }
+    return super.getFileStatus(path);
+  }
+
+  public FSDataInputStream open(Path path, int bufferSize) throws IOException {
+    HearthProject.requireComplete(nameOf(path));
+    return super.open(path, bufferSize);
+  }
+
   public FileStatus[] listStatus(Path path) throws IOException {
-    checkComplete(missingAt(path, false));
-    return super.listStatus(path);
+    beforeListing(path);
+    return isMissing(path) ? new FileStatus[0] : super.listStatus(path);
   }
 
   public RemoteIterator listLocatedStatus(Path path) throws IOException {
-    checkComplete(missingAt(path, false));
+    beforeListing(path);
     return super.listLocatedStatus(path);
   }
 
+  /** Delta Lake lists its log before each read and write, and commits through another API. */
+  private void beforeListing(Path path) throws IOException {
+    String name = nameOf(path);
+    if (name != null && name.endsWith("/_delta_log")) {
+      String table = new File(name).getParent();
+      HearthProject.requireCurrent(table);
+      if (pathToFile(path).exists()) {
+        HearthProject.addDataset(table);
+      }
+    }
+    HearthProject.requireComplete(name);
+  }
+
   public FileStatus[] globStatus(Path pattern) throws IOException {
-    checkComplete(missingAt(pattern, true));
+    HearthProject.requireMatches(pathToFile(pattern).getPath());
     return original.globStatus(makeQualified(pattern)); // it lists more than the pattern matches
   }
 
   public FileStatus[] globStatus(Path pattern, PathFilter filter) throws IOException {
-    checkComplete(missingAt(pattern, true));
+    HearthProject.requireMatches(pathToFile(pattern).getPath());
     return original.globStatus(makeQualified(pattern), filter);
   }
 
+  public boolean mkdirs(Path path) throws IOException {
+    beforeCreating(path);
+    return super.mkdirs(path);
+  }
+
+  public boolean mkdirs(Path path, FsPermission permission) throws IOException {
+    beforeCreating(path);
+    return super.mkdirs(path, permission);
+  }
+
+  private void beforeCreating(Path path) throws IOException {
+    Matcher match = STAGING.matcher(pathToFile(path).getPath() + "/");
+    if (match.lookingAt()) {
+      beginWrite(match.group(1));
+    }
+  }
+
+  /** Takes the absolute path of a dataset. */
+  static void beginWrite(String dataset) throws IOException {
+    String name = HearthProject.nameOf(dataset);
+    String around = HearthFiles.DIR.getParent() + "/";
+    if (name == null && dataset.startsWith(around) && !dataset.startsWith(around + "scratch/")) {
+      throw new IOException(
+          "cannot write to ../"
+              + dataset.substring(around.length())
+              + ", which is outside the cluster's copy of the project; use a path within the"
+              + " project, or shared storage");
+    }
+    HearthProject.beginWrite(name);
+  }
+
   public boolean rename(Path from, Path to) throws IOException {
+    HearthProject.requireComplete(nameOf(from));
     return original.rename(makeQualified(from), makeQualified(to));
   }
 
   public boolean delete(Path path, boolean recursive) throws IOException {
-    if (recursive && exists(path)) {
-      DELETED.addAll(missingAt(path, false));
+    String name = nameOf(path);
+    if (name == null || !recursive) {
+      return super.delete(path, recursive);
     }
-    return super.delete(path, recursive);
-  }
-
-  private static void checkComplete(List missing) throws IOException {
-    if (!missing.isEmpty()) {
-      throw new IOException(
-          String.format(
-              "'%s' was not sent with the project, so this input is incomplete; use --include"
-                  + " (include= in Python), or shared storage",
-              new Object[] {missing.get(0)}));
+    boolean wasMissing = isMissing(path);
+    if (!wasMissing && !super.delete(path, true)) {
+      return false;
     }
-  }
-
-  /** Returns the left-out paths that belong to a path, and that the program has not written. */
-  private List missingAt(Path path, boolean isGlob) throws IOException {
-    List missing = new ArrayList();
-    String absolute = pathToFile(path).getPath();
-    if (!(absolute + "/").startsWith(DIR) || !LEFT_OUT.exists()) {
-      return missing;
-    }
-    for (Object line : Files.readAllLines(LEFT_OUT.toPath())) {
-      String name = (String) line;
-      boolean matters = !name.isEmpty() && !DELETED.contains(name);
-      if (matters && belongsTo(DIR + name, absolute, isGlob) && !new File(name).exists()) {
-        missing.add(name);
-      }
-    }
-    return missing;
-  }
-
-  private static boolean belongsTo(String leftOut, String path, boolean isGlob) throws IOException {
-    String[] names = leftOut.split("/");
-    if (!isGlob) {
-      return isBelow(names, path.split("/"), false);
-    }
-    for (Object alternative : GlobExpander.expand(path)) {
-      String[] pattern = ((String) alternative).split("/");
-      boolean deepEnough = leftOut.endsWith("/") || names.length >= pattern.length;
-      if (deepEnough && isBelow(names, pattern, true)) {
-        return true;
-      }
-    }
-    return false;
-  }
-
-  /** A glob may also reach into a directory that was left out. Spark skips hidden files. */
-  private static boolean isBelow(String[] names, String[] parent, boolean isGlob) {
-    for (int i = 0; i < names.length; i++) {
-      String name = names[i];
-      if (i < parent.length && name.equals(parent[i])) {
-        continue;
-      }
-      boolean hidden = name.startsWith(".") || (name.startsWith("_") && !name.contains("="));
-      boolean matches = i >= parent.length || (isGlob && new GlobPattern(parent[i]).matches(name));
-      if (hidden || !matches) {
-        return false;
-      }
-    }
-    return isGlob || names.length >= parent.length;
+    HearthProject.noteDeleted(name);
+    HearthProject.addDataset(name); // such as an ML model, which consists of several writes
+    return true;
   }
 }

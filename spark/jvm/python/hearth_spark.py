@@ -3,6 +3,7 @@ import os
 import sys
 from importlib.machinery import PathFinder
 from importlib.util import module_from_spec
+from pathlib import Path
 
 
 class HearthError(Exception):
@@ -32,6 +33,13 @@ def connect(*, conf=None, **arguments):
     return spark
 
 
+def download(path, **arguments):
+    """Returns the path itself, because a job's driver already has what Spark has written."""
+    if arguments.get("out") is not None:
+        raise HearthError("in a job, download() copies nothing, so leave out out=; `hearth job download` gets the files")
+    return Path(path)
+
+
 def _missing_flags(spark, arguments):
     def setting(name):
         return spark.sparkContext.getConf().get(name, "")
@@ -50,7 +58,7 @@ def _missing_flags(spark, arguments):
 
 
 def __getattr__(name):
-    raise AttributeError("inside a job, hearth_spark has connect() but not %s; call that from your own machine" % name)
+    raise AttributeError("inside a job, hearth_spark has connect() and download() but not %s; call that from your own machine" % name)
 
 
 def _prefer_installed_package():
@@ -59,7 +67,7 @@ def _prefer_installed_package():
     if spec and spec.origin:
         sys.modules[__name__] = package = module_from_spec(spec)
         spec.loader.exec_module(package)
-        package.connect = connect
+        package.connect, package.download = connect, download
 
 
 _prefer_installed_package()

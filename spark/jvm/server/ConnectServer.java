@@ -98,8 +98,6 @@ public class ConnectServer {
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
     context = createContext(conf);
     String[] project = conf.get("spark.hearth.connect.project", "").split("/\\./");
-    // If this is false, the Python package translates absolute paths into the project.
-    conf.set("spark.hearth.seesProject", String.valueOf(new File(project[0]).canRead()));
     spark = SparkSession.builder().sparkContext(context).config(conf).getOrCreate();
     // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
     spark.sessionState();
@@ -197,12 +195,8 @@ public class ConnectServer {
     }
   }
 
-  /** Brings the working directory up to date with the project of a session, if one is named. */
-  static void useProject(String session) throws java.io.IOException {
-    if (session.isEmpty() || !ProjectMirror.update(session)) {
-      return;
-    }
-    // Cached data outlives its session, and may come from a file that has changed.
+  /** Drops the cached data that may come from a file that ProjectMirror has replaced. */
+  static void refreshCaches() {
     if (countSessions() > 1) {
       spark.catalog().refreshByPath(System.getProperty("user.dir"));
     } else {
@@ -425,17 +419,7 @@ public class ConnectServer {
             call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));
       }
       Context.current().addListener(this, ForkJoinPool.commonPool());
-      try {
-        ConnectServer.useProject(header(headers, "hearth-project"));
-        String dataset = header(headers, "hearth-fetched");
-        if (!dataset.isEmpty()) {
-          ProjectMirror.noteFetched(URLDecoder.decode(dataset, "UTF-8"));
-        }
-      } catch (Exception e) {
-        String reason = "cannot copy the project to the server's directory: " + e;
-        return end(call, Status.FAILED_PRECONDITION.withDescription(reason));
-      }
-      return next.startCall(call, headers);
+      return new ProjectRequests(next.startCall(call, headers));
     }
 
     /** gRPC cancels a call's context when the call ends in any way. */

@@ -4,133 +4,210 @@ import java.nio.file.CopyOption;
 import java.nio.file.Files;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.attribute.FileAttribute;
+import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.commons.io.FileUtils;
 import org.apache.spark.SparkFiles;
 
 /**
  * Keeps a copy of the notebook's project in the working directory of its Spark Connect server,
- * where Spark resolves relative paths and runs foreachBatch functions. It applies only the
- * differences between two versions of the project, so what queries have written there remains.
+ * where Spark resolves relative paths and runs foreachBatch functions. Files go only this way.
+ *
+ * <p>It copies what has changed on the user's machine, and nothing else. So what Spark has written
+ * stays, whichever notebook connects, until the user changes that same dataset.
+ *
+ * <p>Notebooks describe a file as "SIZE MTIME", followed by " CRC32" if they know that. They
+ * describe a directory, whose path ends with a slash, as "", and what they have deleted as null.
  */
 class ProjectMirror {
   private static final String ARCHIVE = ".hearth-project";
 
-  /** The checksum of each entry in the last version, by path. That of a directory ends in /. */
-  private static final Map mirrored = new HashMap();
+  /** Holds the datasets of Spark's that the user's versions have replaced. */
+  private static final String REPLACED = "hearth-replaced/";
 
-  /** For each dataset that a notebook has downloaded, the checksums of its files at that time. */
-  private static final Map fetched = new HashMap();
+  /** The latest description of each path on the user's machine. */
+  private static final TreeMap described = new TreeMap();
 
-  private static final Set knownSessions = new HashSet();
+  /** The paths that this class has created. */
+  private static final Set copies = ConcurrentHashMap.newKeySet();
 
-  /** Notes that the notebook's machine now has a directory that a query has written. */
-  static synchronized void noteFetched(String dataset) throws IOException {
-    fetched.put(dataset + "/", checksumsOf(dataset + "/"));
+  /** Counts the reports. */
+  private static long version;
+
+  private static long copiedVersion;
+
+  static boolean isCopy(String path) {
+    return copies.contains(path);
   }
 
-  /** Copies the archive that a session has added, and reports whether any file has changed. */
-  static synchronized boolean update(String session) throws IOException {
+  static synchronized long copiedVersion() {
+    return copiedVersion;
+  }
+
+  /** Notes the paths that have changed on the user's machine, so that queries refuse them. */
+  static synchronized void report(Map files) throws IOException {
+    version++;
+    for (Object key : files.keySet()) {
+      String path = (String) key;
+      if (path.startsWith("/") || ("/" + path + "/").contains("/../")) {
+        throw new IOException(path + " is not in the project");
+      }
+      String description = (String) files.get(path);
+      Object before =
+          description == null ? described.remove(path) : described.put(path, description);
+      if (!isSame((String) before, description)) { // another notebook may have been first
+        noteChange(path, description);
+      }
+    }
+  }
+
+  /** Compares two descriptions, of which only one may have a checksum. */
+  private static boolean isSame(String a, String b) {
+    if (a == null || b == null) {
+      return a == b;
+    }
+    return (a + " ").startsWith(b + " ") || (b + " ").startsWith(a + " ");
+  }
+
+  private static void noteChange(String path, String description) throws IOException {
+    if (path.endsWith("/") && description == null) {
+      for (Object file : filesAt(path.substring(0, path.length() - 1))) {
+        HearthProject.markChanged((String) file, version);
+      }
+    } else if (path.endsWith("/")) {
+      return; // a program may create the directory for Spark's output
+    } else if (isOnDisk(path, description)) {
+      HearthProject.markEqual(path);
+    } else {
+      HearthProject.markChanged(path, version);
+    }
+  }
+
+  /** Reports whether the server has this version, as it does after a download or a mere touch. */
+  private static boolean isOnDisk(String path, String description) throws IOException {
+    File file = new File(path);
+    if (description == null) {
+      return !file.exists();
+    }
+    String[] fields = description.split(" ");
+    if (!file.isFile() || !fields[0].equals(String.valueOf(file.length()))) {
+      return false;
+    }
+    if (fields.length < 3) {
+      return !isCopy(path); // Spark gives each of its data files a unique name
+    }
+    return fields[2].equals(String.valueOf(FileUtils.checksumCRC32(file)));
+  }
+
+  /**
+   * Brings the directory up to date with the archive that a session has added. files describes the
+   * whole project. It returns the datasets of Spark's that it has moved to REPLACED.
+   */
+  static synchronized List copy(String session, Map files) throws IOException {
     File source = new File(SparkFiles.getRootDirectory(), UUID.fromString(session) + "/" + ARCHIVE);
-    Map wanted = new HashMap();
-    addChecksums(source, "", wanted);
-    List leftOut = Files.readAllLines(new File(source, ".hearth/left-out").toPath());
-    for (Object path : leftOut) {
-      // Spark unpacks no empty directory. HearthProjectFileSystem must see an overwrite delete it.
-      String parent = new File((String) path).getParent();
-      if (parent != null) {
-        wanted.put(parent + "/", Long.valueOf(0L));
+    if (!source.isDirectory()) {
+      throw new IOException("the session has no project");
+    }
+    Map complete = new HashMap(files);
+    for (Object path : described.keySet()) {
+      complete.putIfAbsent(path, null);
+    }
+    report(complete);
+    for (Object path : HearthProject.leftOutFiles()) {
+      if (new File(source, (String) path).isFile()) { // the user has edited .gitignore
+        HearthProject.markChanged((String) path, version);
       }
     }
-    settleFetched(leftOut, wanted, knownSessions.add(session));
-    boolean changed = !wanted.equals(mirrored);
-    for (Object path : mirrored.keySet().toArray()) {
-      if (!wanted.containsKey(path)) {
-        File file = new File((String) path);
-        while (file != null && file.delete()) { // also the directories that this leaves empty
-          file = file.getParentFile();
+    HearthFetches.begin(); // the copies are no output
+    try {
+      List replaced = setAsideChangedDatasets();
+      copyChanges(source);
+      return replaced;
+    } finally {
+      HearthFetches.end();
+    }
+  }
+
+  /** A mixture of the user's files and Spark's would lose or repeat rows. */
+  private static List setAsideChangedDatasets() throws IOException {
+    List replaced = new ArrayList();
+    for (Object path : HearthProject.pendingChanges()) {
+      String dataset = HearthProject.datasetOf((String) path);
+      if (dataset == null || !HearthProject.belongsTo((String) path, dataset)) {
+        continue;
+      }
+      if (!copies.containsAll(filesAt(dataset))) {
+        File kept = new File(REPLACED + dataset);
+        FileUtils.deleteQuietly(kept);
+        FileUtils.forceMkdirParent(kept);
+        Files.move(new File(dataset).toPath(), kept.toPath(), new CopyOption[0]);
+        HearthProject.addDataset(REPLACED + dataset);
+        replaced.add(dataset);
+      }
+      HearthProject.removeDataset(dataset);
+      for (Object own : HearthProject.within(described.navigableKeySet(), dataset)) {
+        if (!((String) own).endsWith("/")) {
+          HearthProject.markChanged((String) own, version);
         }
-        mirrored.remove(path);
       }
     }
-    for (Object path : wanted.keySet()) {
-      File target = new File((String) path).getAbsoluteFile();
-      if (((String) path).endsWith("/")) {
-        FileUtils.forceMkdir(target);
-      } else if (!wanted.get(path).equals(mirrored.get(path))) {
-        replace(target, new File(source, (String) path));
+    return replaced;
+  }
+
+  private static void copyChanges(File source) throws IOException {
+    List changes = HearthProject.pendingChanges();
+    for (Object path : changes) { // first, because a directory may take the place of a file
+      if (!new File(source, (String) path).isFile()) {
+        delete((String) path);
       }
-      mirrored.put(path, wanted.get(path));
+    }
+    for (Object key : changes) {
+      String path = (String) key;
+      boolean wasSent = new File(source, path).isFile();
+      if (wasSent) {
+        replace(new File(path).getAbsoluteFile(), new File(source, path));
+        copies.add(path);
+      }
+      HearthProject.setLeftOut(path, !wasSent && described.containsKey(path));
+    }
+    copiedVersion = version;
+    HearthProject.markCopied(version);
+    for (Object path : described.keySet()) {
+      if (((String) path).endsWith("/")) {
+        copyDirectory(new File((String) path));
+      }
     }
     if (!new File(ARCHIVE).exists()) { // PYTHONPATH leads through it
       Files.createSymbolicLink(
           new File(ARCHIVE).toPath(), new File(".").toPath(), new FileAttribute[0]);
     }
-    return changed;
-  }
-
-  /**
-   * Chooses one copy of each fetched dataset, because a mixture would lose or repeat rows. The
-   * archive's copy wins, even if the user has deleted it. The server's copy stays if the archive is
-   * older than the download or has left the dataset out, or if a later write was not downloaded.
-   */
-  private static void settleFetched(List leftOut, Map wanted, boolean isNew) throws IOException {
-    for (Object key : fetched.keySet().toArray()) {
-      String dataset = (String) key;
-      removeBelow(dataset, mirrored);
-      boolean wasSent = isNew && !overlapsAny(dataset, leftOut);
-      if (wasSent && checksumsOf(dataset).equals(fetched.get(dataset))) {
-        FileUtils.deleteQuietly(new File(dataset));
-        fetched.remove(dataset);
-      } else {
-        removeBelow(dataset, wanted);
-      }
+    if (!changes.isEmpty()) {
+      ConnectServer.refreshCaches();
     }
   }
 
-  private static boolean overlapsAny(String dataset, List paths) {
-    for (Object entry : paths) {
-      String path = (String) entry;
-      if (path.startsWith(dataset) || (path.endsWith("/") && dataset.startsWith(path))) {
-        return true;
-      }
-    }
-    return false;
-  }
-
-  private static void removeBelow(String dataset, Map checksums) {
-    for (Object path : checksums.keySet().toArray()) {
-      if (((String) path).startsWith(dataset)) {
-        checksums.remove(path);
-      }
+  /** Spark unpacks no empty directory. One that an overwrite has removed must not come back. */
+  private static void copyDirectory(File dir) {
+    String name = dir.getPath();
+    if (HearthProject.datasetOf(name) == null && !HearthProject.isMissing(name)) {
+      dir.mkdirs();
+      copies.add(name + "/");
     }
   }
 
-  private static Map checksumsOf(String dataset) throws IOException {
-    Map checksums = new HashMap();
-    if (new File(dataset).isDirectory()) {
-      addChecksums(new File(dataset), dataset, checksums);
-    }
-    return checksums;
-  }
-
-  private static void addChecksums(File dir, String prefix, Map checksums) throws IOException {
-    File[] files = dir.listFiles();
-    if (files == null) {
-      throw new IOException("cannot list " + dir);
-    }
-    for (File file : files) {
-      String path = prefix + file.getName();
-      if (file.isFile()) {
-        checksums.put(path, Long.valueOf(FileUtils.checksumCRC32(file)));
-      } else if (!file.getName().equals("__pycache__")) {
-        addChecksums(file, path + "/", checksums);
-      }
+  /** Also deletes the directories that this leaves empty. */
+  private static void delete(String path) {
+    copies.remove(path);
+    File file = new File(path);
+    while (file != null && file.delete()) {
+      file = file.getParentFile();
     }
   }
 
@@ -144,5 +221,19 @@ class ProjectMirror {
       FileUtils.deleteDirectory(target);
     }
     Files.move(copy.toPath(), target.toPath(), new CopyOption[] {StandardCopyOption.ATOMIC_MOVE});
+  }
+
+  /** Returns the files on the server's disk that are at or below a name. */
+  private static Set filesAt(String name) {
+    Set files = new TreeSet();
+    File file = new File(name);
+    if (file.isFile()) {
+      files.add(name);
+    } else if (file.isDirectory() && !Files.isSymbolicLink(file.toPath())) {
+      for (String base : file.list()) {
+        files.addAll(filesAt(name + "/" + base));
+      }
+    }
+    return files;
   }
 }

@@ -80,42 +80,6 @@ func TestSparkDeployment_Project(t *testing.T) {
 	})
 }
 
-// The notebook, the server and the executor each have their own disk. Kedro makes paths absolute in this way.
-func TestSparkDeployment_ConnectWritesIntoTheProject(t *testing.T) {
-	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		r := newConnectRig(t, s, quickServers(t)).withUV(t)
-		r.separateDriversFromExecutors(t)
-		r.client.write(t, "/etc/cell.py", `import os, hearth_spark, pandas
-spark = hearth_spark.connect(project=".")
-here = "file://" + os.getcwd()
-rows = spark.read.csv(here + "/data/orders/2026.csv")
-for mode in "overwrite", "append", "overwrite":
-    rows.write.parquet(here + "/out/old", mode)
-    print(mode, len(pandas.read_parquet("out/old")), spark.read.parquet(here + "/out/old").count())
-rows.write.parquet("new")
-print("relative", len(pandas.read_parquet("new")), hearth_spark.connect(project=".") is spark)
-try:
-    rows.write.csv("data/days", "append")
-except hearth_spark.HearthError as error:
-    print(error)
-
-os.system("rm -r new")
-spark = hearth_spark.connect(project=".")
-spark.range(3).write.parquet("new")
-spark.read.parquet("out/old").write.parquet("out/old2")
-spark.read.parquet("out/old2").write.parquet("out/old", "append")
-os.system("echo out >.gitignore")
-print("left out", hearth_spark.connect(project=".").read.parquet("out/old").count())`)
-		out := r.inProject(t, r.installClient(t, "connect")+untidyProject+
-			"~/venv/bin/python /etc/cell.py 2>&1").Succeed(t)
-		wantMatches(t, out, `(?s)overwrite 2 2\n.*append 4 4\n.*overwrite 2 2\n.*relative 2 True\n`,
-			"data/days was not sent", "left out 4\n")
-		if strings.Contains(out, "lacks your changes") {
-			t.Errorf("the session's own output counts as an edit:\n%s", out)
-		}
-	})
-}
-
 func TestSparkTools_NotebookInJupyterAndAsASchedule(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		const section = "## Run a notebook as a job"

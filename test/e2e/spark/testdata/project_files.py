@@ -1,0 +1,307 @@
+"""Checks what becomes of a project's files. Each mode prints "ok STEP" after each of its steps.
+
+usage: project_files.py fill|local|notebook PROPERTIES_FILE, or job|supervised, or compare - PATH...
+
+"fill" creates the project in the current directory, and "local" writes to a copy of it in ../expected. Both use a local
+Spark. Delta Lake is tested if the properties name it.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from pyspark.errors import AnalysisException
+from pyspark.sql import SparkSession
+
+MODE, PROPERTIES = (sys.argv[1:] + [None])[:2]
+NOT_SENT, OUTDATED = "was not sent with the project", "call connect() again"
+
+
+def want(got, wanted):
+    assert got == wanted, f"got {got!r}, want {wanted!r}"
+
+
+def want_refused(what, action, text):
+    try:
+        action()
+    except Exception as error:
+        assert not isinstance(error, AnalysisException), f"{what}: a program would take this for no data: {error}"
+        assert text in str(error), f"{what}: want {text!r}, got {error}"
+    else:
+        raise AssertionError(f"{what}: want an error with {text!r}")
+
+
+def rows(*ids, day=1):
+    return spark.sql("SELECT CAST(id AS BIGINT) id, day FROM VALUES %s t(id, day)" % ", ".join(f"({i}, {day})" for i in ids))
+
+
+def ids(frame):
+    return sorted(row.id for row in frame.select("id").collect())
+
+
+def read(path):
+    return ids(spark.read.parquet(path))
+
+
+def has_delta():
+    return "delta" in (spark.conf.get("spark.sql.extensions", "") or "")
+
+
+def fill():
+    Path(".gitignore").write_text("data/\nparts/p=39/\nscratch/\n")
+    Path("in.csv").write_text("id\n1\n")
+    for top in "data", "sent":
+        rows(11, 21).write.parquet(f"{top}/history")
+        rows(1).union(rows(2, day=2)).write.partitionBy("day").parquet(f"{top}/days")
+        rows(5).write.parquet(f"{top}/old")
+        if has_delta():
+            rows(1, 2).write.format("delta").save(f"{top}/delta")
+    stream("data/streamed", "data/checkpoint")
+    for i in range(40):
+        Path(f"parts/p={i}").mkdir(parents=True)
+        Path(f"parts/p={i}/a.csv").write_text(f"{i}\n")
+    Path("scratch").mkdir()
+    for i in range(5001):  # too many to list
+        Path(f"scratch/{i}").touch()
+
+
+def stream(path, checkpoint):
+    source = spark.readStream.schema("id LONG").parquet("sent/history")
+    source.writeStream.trigger(availableNow=True).start(path, checkpointLocation=checkpoint).awaitTermination()
+
+
+def write_in_every_way():
+    """Yields the path of each dataset after writing it."""
+    from pyspark.ml.feature import StringIndexer
+
+    rows(1, 2).write.parquet("data/new")
+    yield "data/new"
+    rows(3).write.mode("overwrite").option("path", "data/old").save()
+    yield "data/old"
+    spark.sql("INSERT OVERWRITE DIRECTORY 'by-sql' USING parquet SELECT 4L AS id")
+    yield "by-sql"
+    rows(31).write.mode("append").parquet("sent/history")
+    yield "sent/history"
+    rows(9, day=2).write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day").parquet("sent/days")
+    yield "sent/days"
+    StringIndexer(inputCol="id", outputCol="index").fit(rows(7, 7, 8)).write().overwrite().save("model")
+    yield "model"
+    stream("streamed", "checkpoint")
+    yield "streamed"
+    if has_delta():
+        rows(2, 3).createOrReplaceTempView("changes")
+        spark.read.format("delta").load("sent/delta").count()
+        table = spark.read.format("delta").load("sent/delta").inputFiles()[0].rpartition("/")[0]
+        spark.sql(f"MERGE INTO delta.`{table}` t USING changes c ON t.id = c.id WHEN NOT MATCHED THEN INSERT *")
+        yield "sent/delta"
+
+
+def contents(path):
+    """Reads a dataset on this machine, without Spark."""
+    import json
+
+    import pandas
+
+    path = Path(path)
+    if path.name == "model":
+        return [list(labels) for labels in pandas.read_parquet(path / "data").labelsArray[0]]
+    if path.name == "delta":
+        actions = [json.loads(line) for log in sorted(path.glob("_delta_log/*.json")) for line in log.open()]
+        live = {a["add"]["path"] for a in actions if "add" in a} - {a["remove"]["path"] for a in actions if "remove" in a}
+        return sorted(id for name in live for id in pandas.read_parquet(path / name).id)
+    return sorted(pandas.read_parquet(path).id)
+
+
+def check_left_out():
+    one, day = rows(31), rows(3, day=3)
+    many = [f"parts/p={i}" for i in range(40)]  # executors list more than 32 directories
+    refused = {
+        "read": lambda: read("data/history"),
+        "schema": lambda: spark.read.parquet("data/history").columns,
+        "glob": lambda: read("data/hist*"),
+        "SQL": lambda: spark.sql("SELECT * FROM parquet.`data/history`").collect(),
+        "table": lambda: spark.sql("CREATE TABLE t USING parquet LOCATION '%s/data/history'" % directory()).collect(),
+        "stream's output": lambda: spark.read.schema("id LONG").parquet("data/streamed").collect(),
+        "stream's input": lambda: spark.readStream.schema("id LONG").parquet("data/history").writeStream.format("noop").trigger(availableNow=True).start().awaitTermination(),
+        "stream's checkpoint": lambda: stream("elsewhere", "data/checkpoint"),
+        "stream's sink": lambda: stream("data/streamed", "elsewhere"),
+        "listing by executors": lambda: spark.read.csv(many).count(),
+        "listing of only what is missing": lambda: spark.read.parquet(*["data/history"] * 40).columns,
+        "append": lambda: one.write.mode("append").parquet("data/history"),
+        "ignore": lambda: one.write.mode("ignore").parquet("data/history"),
+        "errorifexists": lambda: one.write.parquet("data/history"),
+        "dynamic overwrite": lambda: day.write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day").parquet("data/days"),
+        "unlisted directory": lambda: read("scratch/anything"),
+    }
+    if has_delta():
+        refused["Delta"] = lambda: spark.read.format("delta").load("data/delta").collect()
+        refused["replaceWhere"] = lambda: one.write.format("delta").mode("overwrite").option("replaceWhere", "day = 1").save("data/delta")
+    if MODE == "job":
+        refused["RDD"] = lambda: spark.sparkContext.textFile("parts/*").count()
+    for what, action in refused.items():
+        want_refused(what, action, NOT_SENT)
+
+    day.drop("day").write.mode("overwrite").parquet("data/days/day=3")
+    want(read("data/days/day=3"), [3])
+    want_refused("read after a write below", lambda: read("data/days"), NOT_SENT)
+    for path in "data/days", "scratch/anything":
+        one.write.mode("overwrite").parquet(path)
+        day.write.mode("append").parquet(path)
+        want(read(path), [3, 31])
+    try:
+        read("data/nowhere")
+    except AnalysisException:
+        print("ok left out", flush=True)
+    want_refused("outside", lambda: one.write.parquet("../outside"), "outside the cluster's copy")
+
+
+def directory():
+    return spark.read.text("in.csv").inputFiles()[0].rpartition("/")[0]
+
+
+def snapshot():
+    return {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
+
+
+def connect():
+    global spark
+    spark = hearth_spark.connect(project=".", conf=PROPERTIES)
+
+
+def check_output():
+    for path in write_in_every_way():
+        want(len([line for line in said if "Spark has written" in line and path in line]), 1)
+        copy = hearth_spark.download(path, out="../downloads")
+        want(contents(copy), contents(Path("../expected", path)))
+    count = len(said)
+    rows(3).write.mode("overwrite").parquet("data/old")
+    want(said[count:], [])
+    print("ok output", flush=True)
+
+
+def check_other_notebook():
+    rows(41).write.mode("append").parquet("sent/history")
+    subprocess.run([sys.executable, "-c", f"import hearth_spark; hearth_spark.connect(project='.', conf={PROPERTIES!r})"], check=True)
+    connect()
+    want(read("sent/history"), [11, 21, 31, 41])
+    print("ok other notebook", flush=True)
+
+
+def check_downloads():
+    first, second = hearth_spark.download("by-sql"), hearth_spark.download("by-sql")
+    assert first != second and contents(first) == contents(second) == [4]
+    session = spark
+    connect()
+    assert spark is session, "a download has become a part of the project"
+
+    rows(6, day=6).write.mode("overwrite").partitionBy("day").parquet("sent/days")
+    before = snapshot()
+    want_refused("download", lambda: hearth_spark.download("sent/days", out="."), "--force")
+    want(snapshot(), before)
+    for path in "sent/days", "data/old":
+        hearth_spark.download(path, out=".", force=True)
+    want((contents("sent/days"), contents("data/old"), contents("sent/history")), ([6], [3], [11, 21]))
+    for _ in range(2):  # both sides have the same files, although Git ignores one of the datasets
+        want((read("sent/days"), read("data/old")), ([6], [3]))
+        connect()
+    print("ok downloads", flush=True)
+
+
+def check_changes():
+    import pandas
+
+    csv = lambda: spark.read.csv("in.csv", header=True, schema="id LONG")
+    earlier, cached = csv(), spark.read.option("header", "true").csv("in.csv").cache()
+    earlier.createOrReplaceTempView("v")
+    want((ids(earlier), ids(cached)), ([1], ["1"]))
+    seen = spark.readStream.format("rate").load().crossJoin(csv()).writeStream.format("noop").start()
+    batches = spark.readStream.format("rate").load().writeStream
+    batches = batches.foreachBatch(lambda batch, _: batch.sparkSession.read.text("in.csv").count()).start()
+
+    Path("in.csv").write_text("id\n1\n")
+    want(ids(csv()), [1])  # saved without a change
+    Path("in.csv").write_text("id\n2\n")
+    pandas.DataFrame({"id": [51]}).to_parquet("sent/history/more.parquet")
+    pandas.DataFrame({"id": [52]}).to_parquet("data/fresh.parquet")
+    pandas.DataFrame({"id": [53]}).to_parquet("data/new.parquet")
+    shutil.rmtree("data/old")
+    for what, action in {
+        "read": lambda: ids(csv()),
+        "earlier DataFrame": earlier.collect,
+        "iterator": lambda: list(earlier.toLocalIterator()),
+        "view": lambda: spark.sql("SELECT (SELECT max(id) FROM v)").collect(),
+        "added file": lambda: read("sent/history"),
+        "glob": lambda: read("sent/history/*.parquet"),
+        "new path": lambda: spark.read.parquet("data/fresh.parquet").columns,
+        "append after rmtree": lambda: rows(1).write.mode("append").parquet("data/old"),
+        "dynamic overwrite": lambda: rows(1).write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day").parquet("sent/history"),
+    }.items():
+        want_refused(what, action, OUTDATED)
+    want((ids(cached), read("sent/old")), (["1"], [5]))
+    for query in seen, batches:
+        batch = (query.lastProgress or {"batchId": 0})["batchId"]
+        while (query.lastProgress or {"batchId": 0})["batchId"] < batch + 2:
+            assert query.isActive, query.exception()
+            time.sleep(0.2)
+        query.stop()
+    rows(54).write.mode("overwrite").parquet("data/new.parquet")  # later than the user's change
+
+    connect()
+    want((ids(csv()), read("data/new.parquet")), ([2], [54]))
+    want(read("sent/history"), [11, 21, 51])
+    assert any("hearth-replaced/sent/history" in line for line in said), said
+    want(contents(hearth_spark.download("hearth-replaced/sent/history")), [11, 21, 31, 41])
+    rows(1).write.mode("append").parquet("data/old")
+    want(read("data/old"), [1])
+    want_refused("added to an ignored directory", lambda: read("data/fresh.parquet"), NOT_SENT)
+    print("ok changes", flush=True)
+
+
+def check_absolute_paths():
+    path = os.path.abspath("sent/old")
+    try:
+        want(read(path), [5])
+        print("ok absolute path is shared", flush=True)
+    except AnalysisException as error:
+        assert 'use the relative path "sent/old"' in str(error), error
+        print("ok absolute path is refused", flush=True)
+
+
+if MODE in ("fill", "local"):
+    builder = SparkSession.builder.master("local[1]")
+    for line in Path(PROPERTIES).read_text().splitlines():
+        builder = builder.config(*line.split("=", 1))
+    spark = builder.config("spark.sql.warehouse.dir", "../warehouse").getOrCreate()
+    print("ok local", fill() if MODE == "fill" else list(write_in_every_way()), flush=True)
+elif MODE == "job":
+    spark = SparkSession.builder.getOrCreate()
+    check_left_out()
+    print("ok job", *write_in_every_way(), flush=True)
+elif MODE == "supervised":
+    spark = SparkSession.builder.getOrCreate()
+    want_refused("stream", lambda: stream("streamed", "checkpoint"), "supervised stream must not have the relative path")
+    print("ok supervised", flush=True)
+elif MODE == "compare":
+    for path in sys.argv[3:]:
+        want(contents(path), contents(Path("../expected", path)))
+    print("ok compare", flush=True)
+else:
+    import logging
+
+    import hearth_spark
+
+    said = []
+    logging.getLogger("hearth_spark").addFilter(lambda record: said.append(record.getMessage()) or True)
+    original = snapshot()
+    connect()
+    check_left_out()
+    check_output()
+    check_other_notebook()
+    check_absolute_paths()
+    want(snapshot(), original)
+    print("ok unchanged", flush=True)
+    check_downloads()
+    check_changes()
