@@ -91,7 +91,8 @@ public class HearthProjectRules extends AbstractFunction1 {
     public Object apply(Object plan) {
       if (plan instanceof InsertIntoHadoopFsRelationCommand) {
         InsertIntoHadoopFsRelationCommand write = (InsertIntoHadoopFsRelationCommand) plan;
-        if (!write.mode().name().equals("Overwrite")) {
+        // Spark deletes a static partition before it creates anything, which is too late to refuse.
+        if (!write.mode().name().equals("Overwrite") || !write.staticPartitions().isEmpty()) {
           HearthProject.requireCurrent(nameOf(write.outputPath()));
         }
       }

@@ -144,6 +144,10 @@ def check_left_out():
     for what, action in refused.items():
         want_refused(what, action, NOT_SENT)
 
+    spark.sql("CREATE TABLE parts(id STRING, p INT) USING csv PARTITIONED BY (p) LOCATION '%s/parts'" % directory())
+    want_refused("static overwrite", lambda: spark.sql("INSERT OVERWRITE parts PARTITION (p=1) SELECT 'x'"), NOT_SENT)
+    want(spark.read.csv("parts/p=1").count(), 1)  # the refusal has deleted nothing
+
     day.drop("day").write.mode("overwrite").parquet("data/days/day=3")
     want(read("data/days/day=3"), [3])
     want_refused("read after a write below", lambda: read("data/days"), NOT_SENT)
