@@ -105,7 +105,7 @@ public class HearthProject {
       return;
     }
     for (Object path : leftOutAt(name)) {
-      if (belongsTo((String) path, name)) {
+      if (belongsTo((String) path, name) && !isFile(name) && !isFile((String) path)) {
         throw notSent((String) path, name);
       }
     }
@@ -132,7 +132,8 @@ public class HearthProject {
   static synchronized void requireMatches(String glob) throws IOException {
     HearthGlob pattern = new HearthGlob(glob);
     for (Object path : leftOut) {
-      if (pattern.reaches((String) path) && !isOverwrittenPartOf((String) path, nameOf(glob))) {
+      boolean isLacking = pattern.reaches((String) path) && !isFile((String) path);
+      if (isLacking && !isOverwrittenPartOf((String) path, nameOf(glob))) {
         throw notSent((String) path, String.valueOf((Object) new File((String) path).getParent()));
       }
     }
@@ -203,6 +204,11 @@ public class HearthProject {
 
   private static List leftOutAt(String name) {
     return entriesAt(leftOut, name);
+  }
+
+  /** A file that the program has written itself, as with pandas, replaces the user's version. */
+  private static boolean isFile(String name) {
+    return new File(HearthFiles.DIR, name).isFile();
   }
 
   private static List changedAt(String name, long afterVersion) {

@@ -147,6 +147,8 @@ def check_left_out():
     spark.sql("CREATE TABLE parts(id STRING, p INT) USING csv PARTITIONED BY (p) LOCATION '%s/parts'" % directory())
     want_refused("static overwrite", lambda: spark.sql("INSERT OVERWRITE parts PARTITION (p=1) SELECT 'x'"), NOT_SENT)
     want(spark.read.csv("parts/p=1").count(), 1)  # the refusal has deleted nothing
+    if MODE == "job":
+        check_written_by_python()
 
     day.drop("day").write.mode("overwrite").parquet("data/days/day=3")
     want(read("data/days/day=3"), [3])
@@ -160,6 +162,15 @@ def check_left_out():
     except AnalysisException:
         print("ok left out", flush=True)
     want_refused("outside", lambda: one.write.parquet("../outside"), "outside the cluster's copy")
+
+
+def check_written_by_python():
+    """The driver's own code replaces files that were left out."""
+    for path in Path("parts/p=39/a.csv"), Path("scratch/0"):
+        path.parent.mkdir(exist_ok=True)
+        path.write_text("7\n")
+        want(spark.read.csv(str(path)).first()[0], "7")
+    want((spark.read.csv("parts").count(), spark.read.csv("parts/*").count()), (40, 40))
 
 
 def directory():
