@@ -282,15 +282,14 @@ public class HearthProject {
     }
   }
 
-  /** Records a directory that a download must treat as a whole. It skips hidden ones. */
+  /** Records a directory that a download must treat as a whole, except for dot directories. */
   public static synchronized void addDataset(String name) throws IOException {
     if (name == null || name.isEmpty() || datasetOf(name) != null) {
       return;
     }
-    for (String part : name.split("/")) {
-      if (isHidden(part)) {
-        return;
-      }
+    if (!("/" + name).contains("/.")) {
+      record("+" + name);
+      datasets.add(name);
     }
     record("+" + name);
     datasets.add(name);

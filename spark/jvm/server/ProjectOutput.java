@@ -9,7 +9,7 @@ import java.util.TreeSet;
 class ProjectOutput {
   /** Matches what the worker and Spark keep there. CatalogWatch reports the warehouse's tables. */
   private static final String OWN_FILES =
-      "std(out|err)([.-].*)?|hearth-.*|artifacts|derby\\.log|metastore_db|spark-warehouse";
+      "std(out|err)([.-].*)?|hearth-.*|derby\\.log|metastore_db|spark-warehouse";
 
   private static final int MAX_PATHS = 100;
 
@@ -37,7 +37,8 @@ class ProjectOutput {
     }
     for (String base : bases) {
       String name = prefix + base;
-      boolean isOwn = prefix.isEmpty() && base.matches(OWN_FILES);
+      boolean isOwn =
+          (prefix.isEmpty() && base.matches(OWN_FILES)) || name.startsWith("artifacts/spark-");
       if (!isOwn && !base.startsWith(".") && !base.equals("__pycache__") && !known.contains(name)) {
         examine(name);
       }

@@ -83,6 +83,10 @@ def write_in_every_way():
     yield "data/old"
     spark.sql("INSERT OVERWRITE DIRECTORY 'by-sql' USING parquet SELECT 4L AS id")
     yield "by-sql"
+    rows(5).write.parquet("artifacts/scores")  # Spark has its own files in artifacts
+    yield "artifacts/scores"
+    rows(6).write.partitionBy("day").parquet("_staged/days")
+    yield "_staged/days"
     rows(31).write.mode("append").parquet("sent/history")
     yield "sent/history"
     rows(9, day=2).write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day").parquet("sent/days")
@@ -189,6 +193,8 @@ def connect():
 def check_output():
     for path in write_in_every_way():
         want(len([line for line in said if "Spark has written" in line and path in line]), 1)
+        if path not in ("model", "streamed"):  # these consist of two datasets
+            assert any(f'download("{path}")' in line for line in said), said
         copy = hearth_spark.download(path, out="../downloads")
         want(contents(copy), contents(Path("../expected", path)))
     count = len(said)
