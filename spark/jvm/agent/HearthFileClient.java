@@ -149,7 +149,7 @@ public class HearthFileClient implements ExecutorPlugin {
       response = e;
     }
     if (response instanceof HearthProject.IncompleteInput) {
-      throw (HearthProject.IncompleteInput) response;
+      ((HearthProject.IncompleteInput) response).raise();
     }
     if (response instanceof FileNotFoundException) {
       throw new FileNotFoundException(((Exception) response).getMessage());

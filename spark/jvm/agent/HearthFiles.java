@@ -105,7 +105,8 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
     return file.getCanonicalPath().startsWith(DIR.getCanonicalPath() + "/.hearth");
   }
 
-  private Object serve(String operation, File file, Object[] args) throws IOException {
+  private Object serve(String operation, File file, Object[] args)
+      throws IOException, HearthProject.IncompleteInput {
     switch (operation) {
       case "exists":
         return Boolean.valueOf(file.exists());

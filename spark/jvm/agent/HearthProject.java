@@ -11,6 +11,7 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkContext;
+import org.apache.spark.unsafe.Platform;
 
 /**
  * Knows where the driver's directory differs from the project on the user's machine, so that Spark
@@ -46,20 +47,19 @@ public class HearthProject {
 
   /**
    * It is no Exception, because Spark wraps those in an AnalysisException, and programs take that
-   * for "there is no data yet".
+   * for "there is no data yet". It is no Error either, because Spark expands globs in a Scala
+   * Future, which wraps an Error in an Exception.
    */
-  public static class IncompleteInput extends IOError {
+  public static class IncompleteInput extends Throwable {
     private static final long serialVersionUID = 1L;
 
-    private final String message;
-
     IncompleteInput(String message) {
-      super(null);
-      this.message = message;
+      super(message);
     }
 
-    public String getMessage() {
-      return message;
+    /** Throws this, although Hadoop's and Spark's methods do not declare it. */
+    void raise() {
+      Platform.throwException(this);
     }
   }
 
@@ -106,7 +106,7 @@ public class HearthProject {
     }
     for (Object path : leftOutAt(name)) {
       if (belongsTo((String) path, name) && !isFile(name) && !isFile((String) path)) {
-        throw notSent((String) path, name);
+        notSent((String) path, name).raise();
       }
     }
     if (!changed.isEmpty() && !isStream() && isEmptyOnDisk(name)) {
@@ -134,13 +134,14 @@ public class HearthProject {
     for (Object path : leftOut) {
       boolean isLacking = pattern.reaches((String) path) && !isFile((String) path);
       if (isLacking && !isOverwrittenPartOf((String) path, nameOf(glob))) {
-        throw notSent((String) path, String.valueOf((Object) new File((String) path).getParent()));
+        notSent((String) path, String.valueOf((Object) new File((String) path).getParent()))
+            .raise();
       }
     }
     for (Object path : changed.keySet()) {
       boolean isNew = versionOf(path) > copiedVersion && !onDisk((String) path);
       if (isNew && !isStream() && pattern.reaches((String) path)) {
-        throw outdated((String) path);
+        outdated((String) path).raise();
       }
     }
   }
@@ -156,7 +157,7 @@ public class HearthProject {
   private static void requireVersion(String name, long version) {
     for (Object path : changedAt(name, version)) {
       if (belongsTo((String) path, name)) {
-        throw outdated((String) path);
+        outdated((String) path).raise();
       }
     }
   }
@@ -291,8 +292,6 @@ public class HearthProject {
       record("+" + name);
       datasets.add(name);
     }
-    record("+" + name);
-    datasets.add(name);
   }
 
   /** Returns the outermost dataset that is or contains a name, or null. */

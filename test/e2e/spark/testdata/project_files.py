@@ -127,6 +127,7 @@ def check_left_out():
         "schema": lambda: spark.read.parquet("data/history").columns,
         "glob": lambda: read("data/hist*"),
         "SQL": lambda: spark.sql("SELECT * FROM parquet.`data/history`").collect(),
+        "glob in SQL": lambda: spark.sql("SELECT * FROM parquet.`data/hist*`").collect(),
         "table": lambda: spark.sql("CREATE TABLE t USING parquet LOCATION '%s/data/history'" % directory()).collect(),
         "stream's output": lambda: spark.read.schema("id LONG").parquet("data/streamed").collect(),
         "stream's input": lambda: spark.readStream.schema("id LONG").parquet("data/history").writeStream.format("noop").trigger(availableNow=True).start().awaitTermination(),
