@@ -148,8 +148,8 @@ public class HearthFileClient implements ExecutorPlugin {
     } catch (Exception e) {
       response = e;
     }
-    if (response instanceof HearthProject.IncompleteInput) {
-      ((HearthProject.IncompleteInput) response).raise();
+    if (response instanceof HearthProject.IncompleteInputError) {
+      ((HearthProject.IncompleteInputError) response).raise();
     }
     if (response instanceof FileNotFoundException) {
       throw new FileNotFoundException(((Exception) response).getMessage());

@@ -78,7 +78,7 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
       return new FileNotFoundException("File " + e.getFile() + " does not exist");
     } catch (IOException e) {
       return e;
-    } catch (HearthProject.IncompleteInput e) {
+    } catch (HearthProject.IncompleteInputError e) {
       return e;
     }
   }
@@ -106,7 +106,7 @@ public class HearthFiles implements SparkPlugin, DriverPlugin {
   }
 
   private Object serve(String operation, File file, Object[] args)
-      throws IOException, HearthProject.IncompleteInput {
+      throws IOException, HearthProject.IncompleteInputError {
     switch (operation) {
       case "exists":
         return Boolean.valueOf(file.exists());

@@ -50,10 +50,10 @@ public class HearthProject {
    * for "there is no data yet". It is no Error either, because Spark expands globs in a Scala
    * Future, which wraps an Error in an Exception.
    */
-  public static class IncompleteInput extends Throwable {
+  public static class IncompleteInputError extends Throwable {
     private static final long serialVersionUID = 1L;
 
-    IncompleteInput(String message) {
+    IncompleteInputError(String message) {
       super(message);
     }
 
@@ -163,20 +163,20 @@ public class HearthProject {
   }
 
   /** Names the most that is missing within a dataset, so that one --include is usually enough. */
-  private static IncompleteInput notSent(String file, String dataset) {
+  private static IncompleteInputError notSent(String file, String dataset) {
     String path = file;
     while (path.startsWith(dataset + "/") && !onDisk(new File(path).getParent())) {
       path = new File(path).getParent();
     }
-    return new IncompleteInput(
+    return new IncompleteInputError(
         "'"
             + shown(path)
             + "' was not sent with the project, so the cluster's copy of this data is incomplete;"
             + " use --include (include= in Python), or shared storage");
   }
 
-  private static IncompleteInput outdated(String path) {
-    return new IncompleteInput(
+  private static IncompleteInputError outdated(String path) {
+    return new IncompleteInputError(
         "'"
             + shown(path)
             + "' has changed on your machine since this session began; call connect() again");
