@@ -43,7 +43,7 @@ CHANNEL_OPTIONS = [
 
 # Each query looks for changes in the project. That would slow the queries of a project with more entries than this,
 # so they look at most once in CHECK_SECONDS.
-MAX_ENTRIES_TO_CHECK = 12_000
+MAX_ENTRIES_TO_CHECK = 6_000
 CHECK_SECONDS = 1.0
 
 _warned_of_catalog = False
@@ -180,8 +180,7 @@ class Session:
         job = self.server["job"]
         announced = _announced.setdefault(job, set())
         written = self._ask("output", since=self._started_ms, known=list(announced))["paths"]
-        # A program that writes one partition after another gets one message.
-        names = sorted({re.sub(r"(/[^/]+=[^/]*)+$", "", name) for name in written})
+        names = _whole_datasets(written)
         announced.update(names)
         if names:
             paths = [self._for_spark(name) for name in names]
@@ -260,6 +259,12 @@ class Session:
             _release(self.spark.client)
         self.spark.release_session_on_close = False
         self.spark.stop()
+
+
+def _whole_datasets(written: list[str]) -> list[str]:
+    """Replaces a partition with its dataset, and the parts of an ML model with that model, so each gets one message."""
+    names = {re.sub(r"(/[^/]+=[^/]*)+$", "", name).removesuffix("/metadata") for name in written}
+    return sorted(name for name in names if not any(name.startswith(other + "/") for other in names))
 
 
 def _may_create_table(plan: Any) -> bool:

@@ -193,7 +193,7 @@ def connect():
 
 def check_output():
     for path in write_in_every_way():
-        want(len([line for line in said if "Spark has written" in line and path in line]), 1)
+        want(len([line for line in said if f'download("{path}")' in line]), 1)
         if path not in ("model", "streamed"):  # these consist of two datasets
             assert any(f'download("{path}")' in line for line in said), said
         copy = hearth_spark.download(path, out="../downloads")
