@@ -184,10 +184,11 @@ class Session:
         announced.update(names)
         if names:
             paths = [self._for_spark(name) for name in names]
+            calls = some([f'hearth_spark.download("{path}")' for path in paths])
             log.warning(
                 "Spark has written %s on the cluster, not on this machine. Queries can read it until your server "
-                'stops, usually after an idle hour. For a copy, call hearth_spark.download("%s"), or run `%s`',
-                *(some(paths), paths[0], shlex.join(["hearth", "job", "download", job, names[0]])),
+                "stops, usually after an idle hour. For a copy, call %s, or run `%s`",
+                *(some(paths), calls, shlex.join(["hearth", "job", "download", job, *names[:3]])),
             )
 
     def _for_spark(self, name: str) -> str:
