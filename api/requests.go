@@ -75,14 +75,17 @@ type SetTargetsRequest struct {
 	// could run the application.
 	SetExcluded bool
 	Excluded    []model.WorkerID
-	// If SetInBarrier is true, InBarrier replaces model.Job.InBarrier.
-	SetInBarrier, InBarrier bool
+	// If SetInBarrier is true, InBarrier and AwaitsBarrier replace the fields of model.Job.
+	SetInBarrier, InBarrier, AwaitsBarrier bool
+	// Activities are a Spark driver's reports about its executors. Omitted executors are unchanged.
+	Activities []model.Activity
 }
 
 // Validate checks that the IDs and totals fit in the Raft log; the FSM checks that the profiles
 // exist. Errors wrap ErrInvalid.
 func (r SetTargetsRequest) Validate() error {
-	if n := max(len(r.Totals), len(r.Profiles), len(r.Kill), len(r.Excluded)); n > maxListed {
+	n := max(len(r.Totals), len(r.Profiles), len(r.Kill), len(r.Excluded), len(r.Activities))
+	if n > maxListed {
 		return fmt.Errorf("%w: %d profiles, executors or workers in one request: list at most %d",
 			model.ErrInvalid, n, maxListed)
 	}
@@ -101,6 +104,15 @@ func (r SetTargetsRequest) Validate() error {
 		}
 		if err := p.Validate(); err != nil {
 			return fmt.Errorf("profile %d: %w", id, err)
+		}
+	}
+	for _, a := range r.Activities {
+		if err := (KillExecutorsRequest{Executors: []model.ExecutorID{a.Executor}}).Validate(); err != nil {
+			return err
+		}
+		if a.Keeps != model.KeepsNothing && a.Keeps != model.KeepsData && a.Keeps != model.KeepsStream {
+			return fmt.Errorf("%w: executor %d keeps %.32q: must be empty, %q or %q",
+				model.ErrInvalid, a.Executor, a.Keeps, model.KeepsData, model.KeepsStream)
 		}
 	}
 	return KillExecutorsRequest{Executors: r.Kill}.Validate()

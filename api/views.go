@@ -188,6 +188,9 @@ type WorkerView struct {
 	DiskTotalMiB int64    `json:"disk_total_mib"`
 }
 
+// CoresOverbooked returns by how many cores the worker's allocation exceeds its offer, or 0.
+func (w WorkerView) CoresOverbooked() int { return max(0, w.CoresAllocated-w.Cores) }
+
 // DrainView describes a worker's drain.
 type DrainView struct {
 	Reason string `json:"reason"`

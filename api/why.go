@@ -171,6 +171,8 @@ const (
 	WhyPortInUse WhyCode = "PORT_IN_USE"
 	// WhyIdleCores means that finished work used less than half of the CPU time allocated to it.
 	WhyIdleCores WhyCode = "IDLE_CORES"
+	// WhyPaused means that executors get no new tasks, because they will be preempted or resized.
+	WhyPaused WhyCode = "PAUSED"
 	// WhyBorrowedMemory means that a process used idle memory beyond its allocation.
 	WhyBorrowedMemory WhyCode = "BORROWED_MEMORY"
 )

@@ -358,7 +358,7 @@ func (d *DriverSession) replace(l wire.DriverExecutors) {
 // change notifies the handler unless e is a duplicate, and stops tracking terminated executors.
 func (d *DriverSession) change(e wire.DriverExecutor) {
 	old, have := d.known[e.ID]
-	if have && e.Index <= old.Index && e.State == old.State {
+	if have && e.Index <= old.Index && e.State == old.State && e.Overdue == old.Overdue {
 		d.dropConfirmation(e)
 		return
 	}

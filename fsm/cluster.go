@@ -153,6 +153,9 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 	}
 	t.meta.settings = &next
 	t.recountAllocated()
+	if !next.Preempts() {
+		t.resumeAll()
+	}
 	t.changedOnce(ChangeSettings)
 	for _, s := range p.GetSettings() {
 		t.auditLine(c, "set setting", model.TrimReason(s.GetName()+"="+s.GetValue()))

@@ -162,6 +162,8 @@ func samples() map[string]*replogv1.Command {
 	t.GetSetTargets().Kill = []int32{0}
 	t.GetSetTargets().SetExcluded, t.GetSetTargets().Excluded = true, []string{"w3"}
 	t.GetSetTargets().SetInBarrier, t.GetSetTargets().InBarrier = true, true
+	t.GetSetTargets().AwaitsBarrier = true
+	t.GetSetTargets().Activities = []*replogv1.Activity{{Executor: 1, Idle: true, Keeps: "data"}}
 	p := placement(sampleApp, "w1", 1, 1)
 	p.Resources = []*replogv1.ResourceAddresses{{Name: "gpu", Addresses: []string{"1"}}}
 	l := leave("w1", 1)

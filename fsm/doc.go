@@ -8,11 +8,15 @@
 // DESIGN.md lists the files, the tables and the indexes, and says what happens in which order when a process or a
 // job ends.
 //
-// # Overcommitted workers
+// # Overcommitted and overbooked workers
 //
 // A worker may register again with less capacity than its executors hold. The registration is
-// accepted and the worker is flagged Overcommitted, which blocks new placements. The flag is set
-// exactly while usage exceeds the offer.
+// accepted and the worker is flagged Overcommitted, which blocks new placements until its usage
+// fits the offer.
+//
+// An overbooked worker is not flagged. The leader has given its processes more cores than it offers
+// on purpose, through a claim with Overbook. The FSM allows that up to Offer.MaxBookedCores, and
+// never for memory or named resources.
 //
 // # Ignorable commands
 //

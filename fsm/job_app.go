@@ -115,8 +115,9 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	}
 	app.Profiles, app.Targets, app.Excluded = next.Profiles, next.Targets, next.Excluded
 	if p.GetSetInBarrier() && app.IsSparkApp() {
-		app.InBarrier = p.GetInBarrier()
+		app.InBarrier, app.AwaitsBarrier = p.GetInBarrier(), p.GetAwaitsBarrier()
 	}
+	t.recordActivities(app, p.GetActivities())
 	if changed && !app.Spec.Kind.HasDriver() { // a driver scales its application all the time
 		t.auditLine(c, "set targets", string(app.ID))
 	}

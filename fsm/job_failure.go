@@ -278,7 +278,7 @@ func capacity(free model.Free, p model.Profile) int {
 			n = min(n, free.FreeAddresses(name)/each)
 		}
 	}
-	return n
+	return max(n, 0) // the worker may be overbooked
 }
 
 // backoff returns the current delay (1 s, 2 s, ... maxMs) and the tick at which it started. Failures

@@ -31,6 +31,7 @@ type victim struct {
 	*model.Executor
 	tenant   model.Tenant
 	returned int // cores
+	handover bool
 }
 
 func (t *tx) claim(c model.Claim) (model.Rejection, string) {
@@ -39,8 +40,14 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 		return model.RejectBlocked, "preemption is disabled"
 	case c.Reserve || c.Release:
 		return t.reserve(c)
+	case c.Pause || c.Resume:
+		return t.pause(c)
+	case c.Resize:
+		return t.resize(c)
 	case len(c.Holds) == 0:
 		return model.RejectInvalid, "it has no holds"
+	case c.Overbook && len(c.Holds)+len(c.Victims) > 1:
+		return model.RejectInvalid, "it overbooks a worker, so it must have one hold and no victims"
 	}
 	j, ok := t.findJob(c.Claimant)
 	if !ok {
@@ -53,13 +60,13 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	if r != model.RejectNone {
 		return r, why
 	}
-	if why := t.checkCapacity(j, c.Holds, victims); why != "" {
+	if why := t.checkCapacity(j, c, victims); why != "" {
 		return model.RejectDoesNotFit, why
 	}
 	stopped, tenant := slices.Concat(victims...), j.Tenant()
 	t.addHolds(j, c.Holds...)
 	for _, v := range stopped {
-		t.evict(v.Executor,
+		t.evict(v,
 			fmt.Sprintf("preempted for %s of user %s in queue %s", ListedID(j), tenant.User, tenant.Queue))
 		if v.returned > 0 { // dropStaleHolds drops it if its job no longer wants it
 			smaller := model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned}
@@ -137,7 +144,7 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 		if n < 0 || n >= e.Cores || cannotReturn {
 			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)
 		}
-		found := victim{e, a.Tenant(), v.ReturnedCores}
+		found := victim{e, a.Tenant(), v.ReturnedCores, v.Handover}
 		inGang := a.Spec.MinExecutors > 1 && e.Profile == model.ProfileDefault && e.State.Live()
 		if !inGang {
 			units = append(units, []victim{found})
@@ -163,8 +170,8 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 
 // checkCapacity returns "" if the holds fit on their workers and within the claimant's limits, and would
 // not with fewer victims. Otherwise it says why.
-func (t *tx) checkCapacity(j *model.Job, holds []model.Hold, units [][]victim) string {
-	claimant := j.Tenant()
+func (t *tx) checkCapacity(j *model.Job, c model.Claim, units [][]victim) string {
+	claimant, holds := j.Tenant(), c.Holds
 	onWorker, inScope := make(map[model.WorkerID]model.Amount), make(map[model.Scope]model.Amount)
 	add := func(tenant model.Tenant, w model.WorkerID, n int, amount model.Amount) {
 		onWorker[w] = onWorker[w].Plus(n, amount)
@@ -173,8 +180,8 @@ func (t *tx) checkCapacity(j *model.Job, holds []model.Hold, units [][]victim) s
 		}
 	}
 	s, queue, user := t.meta.settings, model.QueueScope(claimant.Queue), model.UserScope(claimant.User)
-	fits := func(w model.WorkerID) bool {
-		return t.room(w).Covers(onWorker[w]) &&
+	fits := func(w model.WorkerID, room model.Amount) bool {
+		return room.Covers(onWorker[w]) &&
 			s.Queue(claimant.Queue).Limit().Allows(t.allocatedTo(queue), inScope[queue]) &&
 			s.UserLimit(claimant.User).Allows(t.allocatedTo(user), inScope[user])
 	}
@@ -190,7 +197,7 @@ func (t *tx) checkCapacity(j *model.Job, holds []model.Hold, units [][]victim) s
 	addAll(-1, victims)
 	for _, unit := range units {
 		addAll(1, unit)
-		if !slices.ContainsFunc(unit, func(v victim) bool { return !fits(v.Worker) }) {
+		if !slices.ContainsFunc(unit, func(v victim) bool { return !fits(v.Worker, t.room(v.Worker)) }) {
 			return fmt.Sprintf("it fits without victim %s", unit[0].Ref())
 		}
 		addAll(-1, unit)
@@ -200,15 +207,27 @@ func (t *tx) checkCapacity(j *model.Job, holds []model.Hold, units [][]victim) s
 			add(v.tenant, v.Worker, 1, t.jobOf(v.Executor).Profiles[v.Profile].Amount(v.returned))
 		}
 	}
-	if slices.ContainsFunc(holds, func(h model.Hold) bool { return !fits(h.Worker) }) {
+	if slices.ContainsFunc(holds, func(h model.Hold) bool { return !fits(h.Worker, t.roomFor(c, h.Worker)) }) {
 		return "the victims do not free enough capacity, or it would exceed the limit of its queue or user"
 	}
 	return ""
 }
 
+// roomFor returns the room that the holds of a claim must fit into. The claim may end the overbooking of a worker, or
+// leave it as it is. Only with Overbook may it add to it.
+func (t *tx) roomFor(c model.Claim, id model.WorkerID) model.Amount {
+	if c.Overbook {
+		return t.roomToOverbook(id)
+	}
+	room := t.room(id)
+	room.Cores = max(room.Cores, 0)
+	return room
+}
+
 // evict starts to stop a victim. Only an executor with a driver can use the grace. A process that is already
 // being killed keeps its cause and reason.
-func (t *tx) evict(e *model.Executor, reason string) {
+func (t *tx) evict(v victim, reason string) {
+	e := v.Executor
 	switch {
 	case !e.State.Live():
 		e = t.editProcess(e)
@@ -225,6 +244,9 @@ func (t *tx) evict(e *model.Executor, reason string) {
 	}
 	t.countDraining(e, -1) // until it has a PreemptTick, a DECOMMISSIONING executor counts as draining
 	e.PreemptTick = t.tick + t.meta.settings.PreemptGraceMs
+	if v.handover {
+		e.PreemptTick += model.HandoverMs
+	}
 	t.countVictim(e, 1)
 }
 

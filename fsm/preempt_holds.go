@@ -9,7 +9,8 @@ import (
 )
 
 // A hold is stored in its job's record. Two derived indexes give each worker's totals: holds by
-// (worker, job), and victims by worker. On every worker, used - victims + holds <= offer.
+// (worker, job), and victims by worker. On every worker, used - victims + holds <= offer, except that cores
+// may be overbooked up to Offer.MaxBookedCores.
 
 func heldAmount(j *model.Job, h model.Hold) model.Amount {
 	return j.Profiles[h.Profile].Amount(h.Cores)
@@ -142,7 +143,7 @@ func (t *tx) dropStaleHolds() {
 				if h.Worker != worker {
 					return false
 				}
-				return !known || !holdable(w, h, j.Spec.Require) || t.room(worker).Overdrawn()
+				return !known || !holdable(w, h, j.Spec.Require) || t.cannotHonorHolds(worker)
 			})
 		}
 	}
@@ -211,6 +212,24 @@ func (t *tx) room(id model.WorkerID) model.Amount {
 	return roomOf(w, t.usedOn(id), promised(t.holds.now(), t.victims.now(), id))
 }
 
+// roomToOverbook is room, with the cores by which the worker may be overbooked.
+func (t *tx) roomToOverbook(id model.WorkerID) model.Amount {
+	w, _ := t.findWorker(id)
+	room := t.room(id)
+	room.Cores += w.Offer.MaxBookedCores() - w.Offer.Cores
+	return room
+}
+
+// cannotHonorHolds reports whether a worker will lack the capacity for its holds even after its victims have exited.
+// A lack of cores counts only beside a STUCK victim, because otherwise the leader has overbooked them on purpose.
+func (t *tx) cannotHonorHolds(id model.WorkerID) bool {
+	if !t.room(id).Overdrawn() {
+		return false
+	}
+	stuckVictim := func(e *model.Executor) bool { return e.PreemptTick > 0 && e.State == model.ExecutorStuck }
+	return t.roomToOverbook(id).Overdrawn() || slices.ContainsFunc(t.unfinishedOn(id), stuckVictim)
+}
+
 // withHolds returns the usage as work without a hold sees it: free capacity counts as used as far as the
 // victims do not cover the holds. It sets aside the last free addresses.
 func withHolds(holds, victims amounts, w *model.Worker, used model.Usage) model.Usage {
@@ -235,10 +254,12 @@ func withHolds(holds, victims amounts, w *model.Worker, used model.Usage) model.
 	return used
 }
 
-// usedFor returns the usage against which a placement is checked.
+// usedFor returns the usage against which a placement is checked. One on a hold may overbook the worker's cores.
 func (t *tx) usedFor(w *model.Worker, hasHold bool) model.Usage {
 	if hasHold {
-		return t.usedOn(w.ID)
+		used := t.usedOn(w.ID)
+		used.Cores -= w.Offer.MaxBookedCores() - w.Offer.Cores
+		return used
 	}
 	return withHolds(t.holds.now(), t.victims.now(), w, t.usedOn(w.ID))
 }
@@ -302,7 +323,7 @@ func (c *checker) checkHolds() {
 		}
 		for _, h := range j.Holds {
 			switch w, ok := c.s.worker(h.Worker); {
-			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, j.Spec.Require), want.room(w.ID).Overdrawn():
+			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, j.Spec.Require), want.cannotHonorHolds(w.ID):
 				c.bad("%s: hold %+v is disabled, or its worker cannot honor it", id, h)
 			case model.Unmet(j, h.Profile) < 0:
 				c.bad("%s: hold %+v exceeds its demand", id, h)

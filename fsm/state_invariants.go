@@ -105,7 +105,11 @@ func (c *checker) checkWorker(w *model.Worker, want model.Usage) {
 	if got := c.s.used(w.ID); !sameUsage(got, want) {
 		c.bad("worker %s: recorded usage is %+v, its executors hold %+v", w.ID, got, want)
 	}
-	if fits := holds(w.Offer, want); fits == w.Overcommitted {
+	flagIsRight := holdsOverbooked(w.Offer, want)
+	if w.Overcommitted {
+		flagIsRight = !holds(w.Offer, want)
+	}
+	if !flagIsRight {
 		c.bad("worker %s: uses %+v of %d cores and %d MiB with overcommitted=%t",
 			w.ID, want, w.Offer.Cores, w.Offer.MemoryMiB, w.Overcommitted)
 	}

@@ -118,6 +118,7 @@ func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {
 // renewWorker updates an existing worker from its registration.
 func (t *tx) renewWorker(p *replogv1.RegisterWorker, offer model.Offer, fresh bool) {
 	w := t.editWorker(model.WorkerID(p.GetId()))
+	keepsItsCores := offer.Cores >= w.Offer.Cores && !w.Overcommitted
 	t.setOffer(w, offer)
 	w.BootID = p.GetBootId()
 	if w.Certificate == "" {
@@ -130,6 +131,9 @@ func (t *tx) renewWorker(p *replogv1.RegisterWorker, offer model.Offer, fresh bo
 		t.setWorkerState(w, t.upState(w), drainOf(w))
 	}
 	w.Overcommitted = !holds(offer, t.usedOn(w.ID))
+	if keepsItsCores { // a worker that registers again may still be overbooked
+		w.Overcommitted = !holdsOverbooked(offer, t.usedOn(w.ID))
+	}
 }
 
 // recordContact updates LastContactTick, which invalidates liveness decisions based on older heartbeats.

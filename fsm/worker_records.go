@@ -139,3 +139,9 @@ func holds(o model.Offer, u model.Usage) bool {
 	}
 	return true
 }
+
+// holdsOverbooked is holds with up to Offer.MaxBookedCores.
+func holdsOverbooked(o model.Offer, u model.Usage) bool {
+	o.Cores = o.MaxBookedCores()
+	return holds(o, u)
+}

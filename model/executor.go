@@ -30,6 +30,13 @@ type Executor struct {
 	Leaving bool
 	// PreemptTick is the end of a preempted executor's grace, on the cluster clock. It is 0 for others.
 	PreemptTick int64
+	// PausedTick is when the leader paused the executor, on the cluster clock, or 0. PausedFor is the job that waits
+	// for its capacity. That is its own job if the executor is to be replaced by one of another size.
+	PausedTick int64
+	PausedFor  JobID `size:"0"`
+	// Idle and Keeps are from the driver's latest Activity.
+	Idle  bool
+	Keeps Keeps `size:"0"`
 	// ReservedTick is when the process got its place in line, on the cluster clock: the start of its job's
 	// reservation, or else the time of the claim that made its hold. It is 0 if there was neither. Preemption
 	// treats the process as started at that time.

@@ -197,6 +197,8 @@ type Job struct {
 	// InBarrier is set while the tasks of a Spark barrier stage are running, as reported by the driver. The loss of one
 	// executor then restarts the whole stage, or fails the job if the stage is its last.
 	InBarrier bool
+	// AwaitsBarrier is set while a barrier stage waits for more slots, and so makes no progress with those that it has.
+	AwaitsBarrier bool
 
 	// NextExecutor is the ID of the next process. Executors count from 0 and attempts from 1. A restore skips far
 	// ahead, because workers may still run processes that the restored state does not know.

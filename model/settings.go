@@ -32,9 +32,10 @@ type Settings struct {
 	// SparkOverhead says whether Spark processes are allocated their Overhead. Empty means OverheadAuto.
 	SparkOverhead string
 	// PreemptAfterMs is how long demand stays unmet before PolicyFair preempts for it. Zero disables
-	// preemption.
+	// preemption and overbooking. ShareAfterMs is derived from it.
 	PreemptAfterMs int64
-	// PreemptGraceMs is how long a preempted executor may finish its tasks and migrate its data.
+	// PreemptGraceMs is how long a preempted executor may finish its tasks and migrate its data. TaskGraceMs, the
+	// time that a paused executor gets before that, is derived from it.
 	PreemptGraceMs int64
 	// Queues is sorted by name. QueueDefault exists even if it is not listed.
 	Queues []Queue

@@ -184,6 +184,20 @@ type Claim struct {
 	Victims  []Victim
 	// With Reserve or Release, the claim only starts or ends the reservation of the claimant.
 	Reserve, Release bool
+	// With Pause or Resume, the claim only pauses its victims for the claimant, or ends their pause.
+	Pause, Resume bool
+	// With Overbook, the claim has no victims, and its hold may take its worker up to Offer.MaxBookedCores.
+	Overbook bool
+	// With Resize, the victims are the claimant's own executors on one worker. The holds, of which there may be none,
+	// replace them there with at most as many cores.
+	Resize bool
+}
+
+// Preempts reports whether the claim takes capacity from its victims. A pause and a resumption stop nothing. Neither
+// does a job lose anything by a merge, which is a Resize of several executors.
+func (c Claim) Preempts() bool {
+	merges := c.Resize && len(c.Victims) > 1
+	return len(c.Victims) > 0 && !c.Pause && !c.Resume && !merges
 }
 
 // Victim is a process that a claim stops.
@@ -191,4 +205,6 @@ type Victim struct {
 	Ref ExecutorRef
 	// ReturnedCores, if not 0, are held on its worker for a smaller replacement.
 	ReturnedCores int
+	// Handover is set if the victim should keep running tasks until its replacement has started.
+	Handover bool
 }

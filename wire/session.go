@@ -288,6 +288,14 @@ type DriverExecutor struct {
 	Secret     model.Secret
 	Profile    int
 	Index      uint64 // of the last change
+
+	// The rest is only for a Spark driver that can pause executors: see model.Job.CanPause.
+
+	// Paused is set if the leader has paused the executor. Idle is model.Executor.Idle.
+	Paused, Idle bool
+	// Overdue is set if the executor is leaving, and must be decommissioned without waiting for a peer or for its
+	// tasks. It depends on the time, so it can change while Index stays the same.
+	Overdue bool
 }
 
 // Ended reports whether Terminal is set or State is a known final state.

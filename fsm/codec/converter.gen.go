@@ -64,6 +64,10 @@ func ClaimFromProto(source *v1.Claim) model.Claim {
 		}
 		modelClaim.Reserve = (*source).Reserve
 		modelClaim.Release = (*source).Release
+		modelClaim.Pause = (*source).Pause
+		modelClaim.Resume = (*source).Resume
+		modelClaim.Overbook = (*source).Overbook
+		modelClaim.Resize = (*source).Resize
 	}
 	return modelClaim
 }
@@ -85,6 +89,10 @@ func ClaimToProto(source model.Claim) *v1.Claim {
 	}
 	replogv1Claim.Reserve = source.Reserve
 	replogv1Claim.Release = source.Release
+	replogv1Claim.Pause = source.Pause
+	replogv1Claim.Resume = source.Resume
+	replogv1Claim.Overbook = source.Overbook
+	replogv1Claim.Resize = source.Resize
 	return &replogv1Claim
 }
 
@@ -129,6 +137,10 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.Secret = model.Secret((*source).Secret)
 		modelExecutor.Leaving = (*source).Leaving
 		modelExecutor.PreemptTick = (*source).PreemptTick
+		modelExecutor.PausedTick = (*source).PausedTick
+		modelExecutor.PausedFor = model.JobID((*source).PausedFor)
+		modelExecutor.Idle = (*source).Idle
+		modelExecutor.Keeps = model.Keeps((*source).Keeps)
 		modelExecutor.ReservedTick = (*source).ReservedTick
 		modelExecutor.Shielded = (*source).Shielded
 		modelExecutor.CPUMs = (*source).CpuMs
@@ -151,8 +163,8 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	var pReplogv1Executor *v1.Executor
 	if source != nil {
 		var replogv1Executor v1.Executor
-		replogv1Executor.Job = string((*source).Job)
-		replogv1Executor.Id = encodeInt32(int((*source).ID))
+		replogv1Executor.Job = modelJobIDToString((*source).Job)
+		replogv1Executor.Id = modelExecutorIDToInt32((*source).ID)
 		replogv1Executor.Profile = encodeInt32((*source).Profile)
 		replogv1Executor.Worker = string((*source).Worker)
 		replogv1Executor.Incarnation = (*source).Incarnation
@@ -165,7 +177,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.ExitCode = encodeInt32((*source).ExitCode)
 		replogv1Executor.Signal = encodeInt32((*source).Signal)
 		replogv1Executor.Pid = encodeInt32((*source).PID)
-		replogv1Executor.Secret = string((*source).Secret)
+		replogv1Executor.Secret = modelSecretToString((*source).Secret)
 		replogv1Executor.PlacedTick = (*source).PlacedTick
 		replogv1Executor.LaunchTick = (*source).LaunchTick
 		replogv1Executor.RunningTick = (*source).RunningTick
@@ -183,6 +195,10 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.UsedMemoryMibMs = (*source).UsedMemoryMiBMs
 		replogv1Executor.ReservedTick = (*source).ReservedTick
 		replogv1Executor.Shielded = (*source).Shielded
+		replogv1Executor.PausedTick = (*source).PausedTick
+		replogv1Executor.PausedFor = modelJobIDToString((*source).PausedFor)
+		replogv1Executor.Idle = (*source).Idle
+		replogv1Executor.Keeps = string((*source).Keeps)
 		pReplogv1Executor = &replogv1Executor
 	}
 	return pReplogv1Executor
@@ -258,8 +274,8 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.EndedTick = (*source).EndedTick
 		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
 		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1HistoryRecord.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
-		replogv1HistoryRecord.Key = modelSecretToString((*source).Key)
+		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1HistoryRecord.Key = string((*source).Key)
 		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		replogv1HistoryRecord.Verified = (*source).Verified
 		replogv1HistoryRecord.EventLogApp = modelJobIDToString((*source).EventLogApp)
@@ -293,6 +309,7 @@ func JobFromProto(source *v1.Job) *model.Job {
 		modelJob.Targets = decodeProfileCounts((*source).Targets)
 		modelJob.RaisedTick = (*source).RaisedTick
 		modelJob.InBarrier = (*source).InBarrier
+		modelJob.AwaitsBarrier = (*source).AwaitsBarrier
 		modelJob.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelJob.Live = decodeProfileCounts((*source).Live)
 		modelJob.LiveCores = decodeInt64((*source).LiveCores)
@@ -426,6 +443,7 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.LiveCores = encodeInt64((*source).LiveCores)
 		replogv1Job.RaisedTick = (*source).RaisedTick
 		replogv1Job.InBarrier = (*source).InBarrier
+		replogv1Job.AwaitsBarrier = (*source).AwaitsBarrier
 		replogv1Job.ContextStopped = (*source).ContextStopped
 		replogv1Job.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Job.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
@@ -1405,6 +1423,7 @@ func modelVictimToPReplogv1Victim(source model.Victim) *v1.Victim {
 	var replogv1Victim v1.Victim
 	replogv1Victim.Ref = modelExecutorRefToPReplogv1ExecutorName(source.Ref)
 	replogv1Victim.ReturnedCores = encodeInt32(source.ReturnedCores)
+	replogv1Victim.Handover = source.Handover
 	return &replogv1Victim
 }
 
@@ -2011,6 +2030,7 @@ func pReplogv1VictimToModelVictim(source *v1.Victim) model.Victim {
 	if source != nil {
 		modelVictim.Ref = pReplogv1ExecutorNameToModelExecutorRef((*source).Ref)
 		modelVictim.ReturnedCores = decodeInt32((*source).ReturnedCores)
+		modelVictim.Handover = (*source).Handover
 	}
 	return modelVictim
 }

@@ -425,6 +425,9 @@ func DriverExecutorFromProto(source *v1.DriverExecutor) wire.DriverExecutor {
 		wireDriverExecutor.Secret = model.Secret((*source).Secret)
 		wireDriverExecutor.Profile = decodeInt((*source).Profile)
 		wireDriverExecutor.Index = (*source).Index
+		wireDriverExecutor.Paused = (*source).Paused
+		wireDriverExecutor.Idle = (*source).Idle
+		wireDriverExecutor.Overdue = (*source).Overdue
 	}
 	return wireDriverExecutor
 }
@@ -447,6 +450,9 @@ func DriverExecutorToProto(source wire.DriverExecutor) *v1.DriverExecutor {
 	clusterv1DriverExecutor.Index = source.Index
 	clusterv1DriverExecutor.Terminal = source.Ended()
 	clusterv1DriverExecutor.ReasonCode = string(source.ReasonCode)
+	clusterv1DriverExecutor.Paused = source.Paused
+	clusterv1DriverExecutor.Idle = source.Idle
+	clusterv1DriverExecutor.Overdue = source.Overdue
 	return &clusterv1DriverExecutor
 }
 
@@ -2010,6 +2016,13 @@ func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequ
 		}
 		apiSetTargetsRequest.SetInBarrier = (*source).SetInBarrier
 		apiSetTargetsRequest.InBarrier = (*source).InBarrier
+		apiSetTargetsRequest.AwaitsBarrier = (*source).AwaitsBarrier
+		if (*source).Activities != nil {
+			apiSetTargetsRequest.Activities = make([]model.Activity, len((*source).Activities))
+			for j := 0; j < len((*source).Activities); j++ {
+				apiSetTargetsRequest.Activities[j] = pClusterv1ActivityToModelActivity((*source).Activities[j])
+			}
+		}
 	}
 	return apiSetTargetsRequest
 }
@@ -2040,6 +2053,13 @@ func SetTargetsRequestToProto(source api.SetTargetsRequest) *v1.SetTargetsReques
 	}
 	clusterv1SetTargetsRequest.SetInBarrier = source.SetInBarrier
 	clusterv1SetTargetsRequest.InBarrier = source.InBarrier
+	clusterv1SetTargetsRequest.AwaitsBarrier = source.AwaitsBarrier
+	if source.Activities != nil {
+		clusterv1SetTargetsRequest.Activities = make([]*v1.Activity, len(source.Activities))
+		for j := 0; j < len(source.Activities); j++ {
+			clusterv1SetTargetsRequest.Activities[j] = modelActivityToPClusterv1Activity(source.Activities[j])
+		}
+	}
 	return &clusterv1SetTargetsRequest
 }
 
@@ -3113,6 +3133,14 @@ func mapStringPClusterv1AddressesToModelResources(source map[string]*v1.Addresse
 	return modelResources
 }
 
+func modelActivityToPClusterv1Activity(source model.Activity) *v1.Activity {
+	var clusterv1Activity v1.Activity
+	clusterv1Activity.Executor = encodeExecutorID(source.Executor)
+	clusterv1Activity.Idle = source.Idle
+	clusterv1Activity.Keeps = string(source.Keeps)
+	return &clusterv1Activity
+}
+
 func modelArtifactToPClusterv1Artifact(source model.Artifact) *v1.Artifact {
 	var clusterv1Artifact v1.Artifact
 	clusterv1Artifact.Url = source.URL
@@ -3403,6 +3431,16 @@ func pApiWaitViewToPClusterv1WaitView(source *api.WaitView) *v1.WaitView {
 		pClusterv1WaitView = &clusterv1WaitView
 	}
 	return pClusterv1WaitView
+}
+
+func pClusterv1ActivityToModelActivity(source *v1.Activity) model.Activity {
+	var modelActivity model.Activity
+	if source != nil {
+		modelActivity.Executor = decodeExecutorID((*source).Executor)
+		modelActivity.Idle = (*source).Idle
+		modelActivity.Keeps = model.Keeps((*source).Keeps)
+	}
+	return modelActivity
 }
 
 func pClusterv1AlarmViewToApiAlarmView(source *v1.AlarmView) api.AlarmView {

@@ -440,8 +440,12 @@ type DriverExecutor struct {
 	Profile   int64                  `protobuf:"varint,13,opt,name=profile,proto3" json:"profile,omitempty"`
 	Index     uint64                 `protobuf:"varint,14,opt,name=index,proto3" json:"index,omitempty"`
 	// Drivers check this instead of state, so that new states can be added.
-	Terminal      bool   `protobuf:"varint,15,opt,name=terminal,proto3" json:"terminal,omitempty"`
-	ReasonCode    string `protobuf:"bytes,16,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Terminal   bool   `protobuf:"varint,15,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	ReasonCode string `protobuf:"bytes,16,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	// These are only for a Spark driver that can pause executors.
+	Paused        bool `protobuf:"varint,17,opt,name=paused,proto3" json:"paused,omitempty"`   // it should get no new tasks
+	Idle          bool `protobuf:"varint,18,opt,name=idle,proto3" json:"idle,omitempty"`       // as the driver has reported it
+	Overdue       bool `protobuf:"varint,19,opt,name=overdue,proto3" json:"overdue,omitempty"` // it is leaving, and there is no more time to wait for its tasks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -588,6 +592,27 @@ func (x *DriverExecutor) GetReasonCode() string {
 	return ""
 }
 
+func (x *DriverExecutor) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *DriverExecutor) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
+func (x *DriverExecutor) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
 type DriverEnded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
@@ -729,7 +754,7 @@ const file_cluster_v1_driver_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12?\n" +
 	"\texecutors\x18\x03 \x03(\v2!.hearth.cluster.v1.DriverExecutorR\texecutors\x12\x18\n" +
-	"\aresumed\x18\x04 \x01(\bR\aresumed\"\xab\x04\n" +
+	"\aresumed\x18\x04 \x01(\bR\aresumed\"\xf1\x04\n" +
 	"\x0eDriverExecutor\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x12\n" +
@@ -749,7 +774,10 @@ const file_cluster_v1_driver_proto_rawDesc = "" +
 	"\x05index\x18\x0e \x01(\x04R\x05index\x12\x1a\n" +
 	"\bterminal\x18\x0f \x01(\bR\bterminal\x12\x1f\n" +
 	"\vreason_code\x18\x10 \x01(\tR\n" +
-	"reasonCode\x1aZ\n" +
+	"reasonCode\x12\x16\n" +
+	"\x06paused\x18\x11 \x01(\bR\x06paused\x12\x12\n" +
+	"\x04idle\x18\x12 \x01(\bR\x04idle\x12\x18\n" +
+	"\aoverdue\x18\x13 \x01(\bR\aoverdue\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\";\n" +

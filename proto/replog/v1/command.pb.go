@@ -2469,9 +2469,12 @@ type SetTargets struct {
 	// If set, excluded replaces the workers that the driver has excluded.
 	SetExcluded bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
 	Excluded    []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
-	// If set, in_barrier says whether the tasks of a Spark barrier stage are running.
-	SetInBarrier  bool `protobuf:"varint,52,opt,name=set_in_barrier,json=setInBarrier,proto3" json:"set_in_barrier,omitempty"`
-	InBarrier     bool `protobuf:"varint,53,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
+	// If set, in_barrier says whether the tasks of a Spark barrier stage are running, and
+	// awaits_barrier whether such a stage waits for slots.
+	SetInBarrier  bool        `protobuf:"varint,52,opt,name=set_in_barrier,json=setInBarrier,proto3" json:"set_in_barrier,omitempty"`
+	InBarrier     bool        `protobuf:"varint,53,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
+	AwaitsBarrier bool        `protobuf:"varint,54,opt,name=awaits_barrier,json=awaitsBarrier,proto3" json:"awaits_barrier,omitempty"`
+	Activities    []*Activity `protobuf:"bytes,55,rep,name=activities,proto3" json:"activities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2569,6 +2572,81 @@ func (x *SetTargets) GetInBarrier() bool {
 	return false
 }
 
+func (x *SetTargets) GetAwaitsBarrier() bool {
+	if x != nil {
+		return x.AwaitsBarrier
+	}
+	return false
+}
+
+func (x *SetTargets) GetActivities() []*Activity {
+	if x != nil {
+		return x.Activities
+	}
+	return nil
+}
+
+// What a Spark driver reports about one of its executors.
+type Activity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Executor      int32                  `protobuf:"varint,1,opt,name=executor,proto3" json:"executor,omitempty"`
+	Idle          bool                   `protobuf:"varint,2,opt,name=idle,proto3" json:"idle,omitempty"`  // it is paused, and the results of all its tasks have arrived
+	Keeps         string                 `protobuf:"bytes,3,opt,name=keeps,proto3" json:"keeps,omitempty"` // empty, "data" or "stream"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Activity) Reset() {
+	*x = Activity{}
+	mi := &file_replog_v1_command_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Activity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Activity) ProtoMessage() {}
+
+func (x *Activity) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Activity.ProtoReflect.Descriptor instead.
+func (*Activity) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Activity) GetExecutor() int32 {
+	if x != nil {
+		return x.Executor
+	}
+	return 0
+}
+
+func (x *Activity) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
+func (x *Activity) GetKeeps() string {
+	if x != nil {
+		return x.Keeps
+	}
+	return ""
+}
+
 // Starts executors and driver attempts. Placements are validated independently, in order.
 type PlaceExecutors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2579,7 +2657,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2669,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2682,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -2631,7 +2709,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2721,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2734,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Placement) GetJob() string {
@@ -2732,7 +2810,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2744,7 +2822,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2757,7 +2835,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Preempt) GetClaims() []*Claim {
@@ -2774,15 +2852,20 @@ type Claim struct {
 	Holds    []*Hold                `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
 	Victims  []*Victim              `protobuf:"bytes,3,rep,name=victims,proto3" json:"victims,omitempty"`
 	// With either of these, the claim only starts or ends the reservation of the claimant.
-	Reserve       bool `protobuf:"varint,4,opt,name=reserve,proto3" json:"reserve,omitempty"`
-	Release       bool `protobuf:"varint,5,opt,name=release,proto3" json:"release,omitempty"`
+	Reserve bool `protobuf:"varint,4,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	Release bool `protobuf:"varint,5,opt,name=release,proto3" json:"release,omitempty"`
+	// With either of these, the claim only pauses its victims, or ends their pause.
+	Pause         bool `protobuf:"varint,6,opt,name=pause,proto3" json:"pause,omitempty"`
+	Resume        bool `protobuf:"varint,7,opt,name=resume,proto3" json:"resume,omitempty"`
+	Overbook      bool `protobuf:"varint,8,opt,name=overbook,proto3" json:"overbook,omitempty"` // there are no victims, and the hold may exceed the cores of its worker
+	Resize        bool `protobuf:"varint,9,opt,name=resize,proto3" json:"resize,omitempty"`     // the holds replace the victims, which are the claimant's own executors
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2877,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2890,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Claim) GetClaimant() string {
@@ -2845,17 +2928,46 @@ func (x *Claim) GetRelease() bool {
 	return false
 }
 
+func (x *Claim) GetPause() bool {
+	if x != nil {
+		return x.Pause
+	}
+	return false
+}
+
+func (x *Claim) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *Claim) GetOverbook() bool {
+	if x != nil {
+		return x.Overbook
+	}
+	return false
+}
+
+func (x *Claim) GetResize() bool {
+	if x != nil {
+		return x.Resize
+	}
+	return false
+}
+
 type Victim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ref           *ExecutorName          `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
 	ReturnedCores int32                  `protobuf:"varint,2,opt,name=returned_cores,json=returnedCores,proto3" json:"returned_cores,omitempty"` // held on its worker for a smaller replacement
+	Handover      bool                   `protobuf:"varint,3,opt,name=handover,proto3" json:"handover,omitempty"`                                // it keeps running tasks until its replacement has started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Victim) Reset() {
 	*x = Victim{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2979,7 @@ func (x *Victim) String() string {
 func (*Victim) ProtoMessage() {}
 
 func (x *Victim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2992,7 @@ func (x *Victim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Victim.ProtoReflect.Descriptor instead.
 func (*Victim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Victim) GetRef() *ExecutorName {
@@ -2897,6 +3009,13 @@ func (x *Victim) GetReturnedCores() int32 {
 	return 0
 }
 
+func (x *Victim) GetHandover() bool {
+	if x != nil {
+		return x.Handover
+	}
+	return false
+}
+
 type KillExecutors struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Job       string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -2910,7 +3029,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3041,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3054,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *KillExecutors) GetJob() string {
@@ -2990,7 +3109,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3002,7 +3121,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3015,7 +3134,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExecutorReport) GetJob() string {
@@ -3140,7 +3259,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +3271,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +3284,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -3221,7 +3340,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3352,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3365,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -3273,7 +3392,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3404,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3417,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -3320,7 +3439,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3332,7 +3451,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3345,7 +3464,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Expiry) GetJob() string {
@@ -3387,7 +3506,7 @@ type ExpireJobs struct {
 
 func (x *ExpireJobs) Reset() {
 	*x = ExpireJobs{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3518,7 @@ func (x *ExpireJobs) String() string {
 func (*ExpireJobs) ProtoMessage() {}
 
 func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3531,7 @@ func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireJobs.ProtoReflect.Descriptor instead.
 func (*ExpireJobs) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExpireJobs) GetJobs() []string {
@@ -3437,7 +3556,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3449,7 +3568,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3462,7 +3581,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Result) GetRejection() string {
@@ -3510,7 +3629,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3641,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3654,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -3567,7 +3686,7 @@ type StartUserServer struct {
 
 func (x *StartUserServer) Reset() {
 	*x = StartUserServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +3698,7 @@ func (x *StartUserServer) String() string {
 func (*StartUserServer) ProtoMessage() {}
 
 func (x *StartUserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3592,7 +3711,7 @@ func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
 func (*StartUserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StartUserServer) GetSpec() *JobSpec {
@@ -3647,7 +3766,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3659,7 +3778,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3672,7 +3791,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3695,7 +3814,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3826,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3839,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetSchedule) GetSubmission() *JobSpec {
@@ -3763,7 +3882,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3894,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3907,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -3830,7 +3949,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3961,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3974,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -3922,7 +4041,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3934,7 +4053,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3947,7 +4066,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -3991,7 +4110,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4122,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4135,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Rerun) GetId() string {
@@ -4053,7 +4172,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4065,7 +4184,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4078,7 +4197,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4288,7 +4407,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vRevokeToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
 	"\vRecordAudit\x121\n" +
-	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xc3\x02\n" +
+	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xa6\x03\n" +
 	"\n" +
 	"SetTargets\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
@@ -4300,7 +4419,15 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bexcluded\x183 \x03(\tR\bexcluded\x12$\n" +
 	"\x0eset_in_barrier\x184 \x01(\bR\fsetInBarrier\x12\x1d\n" +
 	"\n" +
-	"in_barrier\x185 \x01(\bR\tinBarrier\"M\n" +
+	"in_barrier\x185 \x01(\bR\tinBarrier\x12%\n" +
+	"\x0eawaits_barrier\x186 \x01(\bR\rawaitsBarrier\x12:\n" +
+	"\n" +
+	"activities\x187 \x03(\v2\x1a.hearth.replog.v1.ActivityR\n" +
+	"activities\"P\n" +
+	"\bActivity\x12\x1a\n" +
+	"\bexecutor\x18\x01 \x01(\x05R\bexecutor\x12\x12\n" +
+	"\x04idle\x18\x02 \x01(\bR\x04idle\x12\x14\n" +
+	"\x05keeps\x18\x03 \x01(\tR\x05keeps\"M\n" +
 	"\x0ePlaceExecutors\x12;\n" +
 	"\n" +
 	"placements\x18\x01 \x03(\v2\x1b.hearth.replog.v1.PlacementR\n" +
@@ -4317,16 +4444,21 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06secret\x18\b \x01(\tR\x06secret\x12\x12\n" +
 	"\x04gang\x18\t \x01(\rR\x04gang\":\n" +
 	"\aPreempt\x12/\n" +
-	"\x06claims\x18\x01 \x03(\v2\x17.hearth.replog.v1.ClaimR\x06claims\"\xb9\x01\n" +
+	"\x06claims\x18\x01 \x03(\v2\x17.hearth.replog.v1.ClaimR\x06claims\"\x9b\x02\n" +
 	"\x05Claim\x12\x1a\n" +
 	"\bclaimant\x18\x01 \x01(\tR\bclaimant\x12,\n" +
 	"\x05holds\x18\x02 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x122\n" +
 	"\avictims\x18\x03 \x03(\v2\x18.hearth.replog.v1.VictimR\avictims\x12\x18\n" +
 	"\areserve\x18\x04 \x01(\bR\areserve\x12\x18\n" +
-	"\arelease\x18\x05 \x01(\bR\arelease\"a\n" +
+	"\arelease\x18\x05 \x01(\bR\arelease\x12\x14\n" +
+	"\x05pause\x18\x06 \x01(\bR\x05pause\x12\x16\n" +
+	"\x06resume\x18\a \x01(\bR\x06resume\x12\x1a\n" +
+	"\boverbook\x18\b \x01(\bR\boverbook\x12\x16\n" +
+	"\x06resize\x18\t \x01(\bR\x06resize\"}\n" +
 	"\x06Victim\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.replog.v1.ExecutorNameR\x03ref\x12%\n" +
-	"\x0ereturned_cores\x18\x02 \x01(\x05R\rreturnedCores\"\x7f\n" +
+	"\x0ereturned_cores\x18\x02 \x01(\x05R\rreturnedCores\x12\x1a\n" +
+	"\bhandover\x18\x03 \x01(\bR\bhandover\"\x7f\n" +
 	"\rKillExecutors\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
@@ -4443,7 +4575,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -4474,43 +4606,44 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*RevokeToken)(nil),       // 26: hearth.replog.v1.RevokeToken
 	(*RecordAudit)(nil),       // 27: hearth.replog.v1.RecordAudit
 	(*SetTargets)(nil),        // 28: hearth.replog.v1.SetTargets
-	(*PlaceExecutors)(nil),    // 29: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),         // 30: hearth.replog.v1.Placement
-	(*Preempt)(nil),           // 31: hearth.replog.v1.Preempt
-	(*Claim)(nil),             // 32: hearth.replog.v1.Claim
-	(*Victim)(nil),            // 33: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),     // 34: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 35: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 36: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 37: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 38: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 39: hearth.replog.v1.Expiry
-	(*ExpireJobs)(nil),        // 40: hearth.replog.v1.ExpireJobs
-	(*Result)(nil),            // 41: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 42: hearth.replog.v1.PlacementResult
-	(*StartUserServer)(nil),   // 43: hearth.replog.v1.StartUserServer
-	(*KillDrivers)(nil),       // 44: hearth.replog.v1.KillDrivers
-	(*SetSchedule)(nil),       // 45: hearth.replog.v1.SetSchedule
-	(*ChangeSchedule)(nil),    // 46: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),       // 47: hearth.replog.v1.RunSchedule
-	(*Advance)(nil),           // 48: hearth.replog.v1.Advance
-	(*Rerun)(nil),             // 49: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),     // 50: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),   // 51: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 52: hearth.replog.v1.Settings
-	(*Master)(nil),            // 53: hearth.replog.v1.Master
-	(*Offer)(nil),             // 54: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 55: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),           // 56: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),      // 57: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 58: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 59: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 60: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 61: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 62: hearth.replog.v1.Hold
-	(*Label)(nil),             // 63: hearth.replog.v1.Label
-	(*JobKey)(nil),            // 64: hearth.replog.v1.JobKey
-	(*Run)(nil),               // 65: hearth.replog.v1.Run
+	(*Activity)(nil),          // 29: hearth.replog.v1.Activity
+	(*PlaceExecutors)(nil),    // 30: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),         // 31: hearth.replog.v1.Placement
+	(*Preempt)(nil),           // 32: hearth.replog.v1.Preempt
+	(*Claim)(nil),             // 33: hearth.replog.v1.Claim
+	(*Victim)(nil),            // 34: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),     // 35: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),    // 36: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),   // 37: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),  // 38: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),   // 39: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),            // 40: hearth.replog.v1.Expiry
+	(*ExpireJobs)(nil),        // 41: hearth.replog.v1.ExpireJobs
+	(*Result)(nil),            // 42: hearth.replog.v1.Result
+	(*PlacementResult)(nil),   // 43: hearth.replog.v1.PlacementResult
+	(*StartUserServer)(nil),   // 44: hearth.replog.v1.StartUserServer
+	(*KillDrivers)(nil),       // 45: hearth.replog.v1.KillDrivers
+	(*SetSchedule)(nil),       // 46: hearth.replog.v1.SetSchedule
+	(*ChangeSchedule)(nil),    // 47: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),       // 48: hearth.replog.v1.RunSchedule
+	(*Advance)(nil),           // 49: hearth.replog.v1.Advance
+	(*Rerun)(nil),             // 50: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),     // 51: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),   // 52: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 53: hearth.replog.v1.Settings
+	(*Master)(nil),            // 54: hearth.replog.v1.Master
+	(*Offer)(nil),             // 55: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 56: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),           // 57: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),      // 58: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 59: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 60: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 61: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 62: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 63: hearth.replog.v1.Hold
+	(*Label)(nil),             // 64: hearth.replog.v1.Label
+	(*JobKey)(nil),            // 65: hearth.replog.v1.JobKey
+	(*Run)(nil),               // 66: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4534,64 +4667,65 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	22, // 18: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
 	24, // 19: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
 	25, // 20: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
-	29, // 21: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	34, // 22: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	36, // 23: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	37, // 24: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	38, // 25: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	40, // 26: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
-	31, // 27: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	44, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	43, // 29: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
+	30, // 21: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	35, // 22: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	37, // 23: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	38, // 24: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	39, // 25: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	41, // 26: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
+	32, // 27: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	45, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	44, // 29: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
 	12, // 30: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
 	13, // 31: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
 	14, // 32: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
 	20, // 33: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
 	21, // 34: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	45, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	46, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	47, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	49, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	50, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
-	51, // 40: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	52, // 41: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	53, // 42: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	46, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	47, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	48, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	50, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	51, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	52, // 40: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	53, // 41: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	54, // 42: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
 	7,  // 43: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	54, // 44: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	35, // 45: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	55, // 46: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	55, // 44: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	36, // 45: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	56, // 46: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
 	15, // 47: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	56, // 48: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	57, // 49: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	58, // 50: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	59, // 51: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	60, // 52: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	30, // 53: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	61, // 54: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	32, // 55: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	62, // 56: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	33, // 57: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 58: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	35, // 59: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	39, // 60: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	42, // 61: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	56, // 62: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	63, // 63: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	56, // 64: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	48, // 65: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	64, // 66: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	48, // 67: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	64, // 68: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	56, // 69: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	48, // 70: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	65, // 71: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	56, // 72: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	64, // 73: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	57, // 48: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	58, // 49: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	59, // 50: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	60, // 51: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	61, // 52: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	29, // 53: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
+	31, // 54: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	62, // 55: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	33, // 56: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	63, // 57: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	34, // 58: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	15, // 59: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	36, // 60: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	40, // 61: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	43, // 62: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	57, // 63: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	64, // 64: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	57, // 65: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	49, // 66: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	65, // 67: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	49, // 68: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	65, // 69: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	57, // 70: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	49, // 71: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	66, // 72: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	57, // 73: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	65, // 74: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4647,7 +4781,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

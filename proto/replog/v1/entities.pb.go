@@ -2720,12 +2720,13 @@ type Job struct {
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	// The number of unfinished executors that are not live.
-	Stopping     int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	Draining     int32 `protobuf:"varint,36,opt,name=draining,proto3" json:"draining,omitempty"`
-	PeerReleased bool  `protobuf:"varint,37,opt,name=peer_released,json=peerReleased,proto3" json:"peer_released,omitempty"`
-	LiveCores    int64 `protobuf:"varint,88,opt,name=live_cores,json=liveCores,proto3" json:"live_cores,omitempty"`
-	RaisedTick   int64 `protobuf:"varint,89,opt,name=raised_tick,json=raisedTick,proto3" json:"raised_tick,omitempty"`
-	InBarrier    bool  `protobuf:"varint,90,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
+	Stopping      int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Draining      int32 `protobuf:"varint,36,opt,name=draining,proto3" json:"draining,omitempty"`
+	PeerReleased  bool  `protobuf:"varint,37,opt,name=peer_released,json=peerReleased,proto3" json:"peer_released,omitempty"`
+	LiveCores     int64 `protobuf:"varint,88,opt,name=live_cores,json=liveCores,proto3" json:"live_cores,omitempty"`
+	RaisedTick    int64 `protobuf:"varint,89,opt,name=raised_tick,json=raisedTick,proto3" json:"raised_tick,omitempty"`
+	InBarrier     bool  `protobuf:"varint,90,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
+	AwaitsBarrier bool  `protobuf:"varint,91,opt,name=awaits_barrier,json=awaitsBarrier,proto3" json:"awaits_barrier,omitempty"`
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
@@ -3037,6 +3038,13 @@ func (x *Job) GetInBarrier() bool {
 	return false
 }
 
+func (x *Job) GetAwaitsBarrier() bool {
+	if x != nil {
+		return x.AwaitsBarrier
+	}
+	return false
+}
+
 func (x *Job) GetContextStopped() bool {
 	if x != nil {
 		return x.ContextStopped
@@ -3227,6 +3235,10 @@ type Executor struct {
 	UsedMemoryMibMs int64       `protobuf:"varint,30,opt,name=used_memory_mib_ms,json=usedMemoryMibMs,proto3" json:"used_memory_mib_ms,omitempty"`
 	ReservedTick    int64       `protobuf:"varint,35,opt,name=reserved_tick,json=reservedTick,proto3" json:"reserved_tick,omitempty"` // of the reservation that it started with, or 0
 	Shielded        bool        `protobuf:"varint,36,opt,name=shielded,proto3" json:"shielded,omitempty"`                             // placed on a hold with a reserved_tick
+	PausedTick      int64       `protobuf:"varint,37,opt,name=paused_tick,json=pausedTick,proto3" json:"paused_tick,omitempty"`       // since when its driver gives it no tasks; 0: not paused
+	PausedFor       string      `protobuf:"bytes,38,opt,name=paused_for,json=pausedFor,proto3" json:"paused_for,omitempty"`           // the job that waits for its capacity
+	Idle            bool        `protobuf:"varint,39,opt,name=idle,proto3" json:"idle,omitempty"`                                     // see Activity
+	Keeps           string      `protobuf:"bytes,40,opt,name=keeps,proto3" json:"keeps,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3483,6 +3495,34 @@ func (x *Executor) GetShielded() bool {
 		return x.Shielded
 	}
 	return false
+}
+
+func (x *Executor) GetPausedTick() int64 {
+	if x != nil {
+		return x.PausedTick
+	}
+	return 0
+}
+
+func (x *Executor) GetPausedFor() string {
+	if x != nil {
+		return x.PausedFor
+	}
+	return ""
+}
+
+func (x *Executor) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
+func (x *Executor) GetKeeps() string {
+	if x != nil {
+		return x.Keeps
+	}
+	return ""
 }
 
 // model.BatchProgress documents the fields of these three messages.
@@ -6615,7 +6655,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xcb\x10\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf2\x10\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6659,7 +6699,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vraised_tick\x18Y \x01(\x03R\n" +
 	"raisedTick\x12\x1d\n" +
 	"\n" +
-	"in_barrier\x18Z \x01(\bR\tinBarrier\x12'\n" +
+	"in_barrier\x18Z \x01(\bR\tinBarrier\x12%\n" +
+	"\x0eawaits_barrier\x18[ \x01(\bR\rawaitsBarrier\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
@@ -6685,7 +6726,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x10latest_event_log\x18U \x01(\tR\x0elatestEventLog\x12\x1d\n" +
 	"\n" +
 	"history_of\x18V \x01(\tR\thistoryOf\x12\x18\n" +
-	"\aconnect\x18W \x01(\bR\aconnect\"\xd5\a\n" +
+	"\aconnect\x18W \x01(\bR\aconnect\"\xbf\b\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -6726,7 +6767,13 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\x12+\n" +
 	"\x12used_memory_mib_ms\x18\x1e \x01(\x03R\x0fusedMemoryMibMs\x12#\n" +
 	"\rreserved_tick\x18# \x01(\x03R\freservedTick\x12\x1a\n" +
-	"\bshielded\x18$ \x01(\bR\bshielded\"\xda\x02\n" +
+	"\bshielded\x18$ \x01(\bR\bshielded\x12\x1f\n" +
+	"\vpaused_tick\x18% \x01(\x03R\n" +
+	"pausedTick\x12\x1d\n" +
+	"\n" +
+	"paused_for\x18& \x01(\tR\tpausedFor\x12\x12\n" +
+	"\x04idle\x18' \x01(\bR\x04idle\x12\x14\n" +
+	"\x05keeps\x18( \x01(\tR\x05keeps\"\xda\x02\n" +
 	"\rBatchProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x126\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1c.hearth.replog.v1.BatchIndexR\awaiting\x12\x16\n" +
