@@ -12,9 +12,12 @@ type Admission struct {
 	levels Levels
 	// started has each tenant's Spark drivers, with a firstCore for each.
 	started map[model.Tenant]model.Amount
-	// kept is what preemption cannot free: all drivers, and a firstCore for each slot that is taken. It is by queue.
-	kept  map[string]model.Amount
-	taken map[ownSlot]bool
+	// kept is what preemption cannot free: all drivers, and a firstCore for each stream and each slot that is taken.
+	// It is by queue.
+	kept map[string]model.Amount
+	// keptByUser is the same by user, in all queues.
+	keptByUser map[string]model.Amount
+	taken      map[ownSlot]bool
 
 	placed   map[model.JobID]bool
 	onWorker map[model.WorkerID]model.Amount // the drivers of the view
@@ -38,8 +41,8 @@ func NeedsAdmission(s *model.Settings, d *model.Job) bool {
 	return s.Policy == model.PolicyFair && s.DriverHeadroom && usesExecutors(d)
 }
 
-// Urgent reports whether a Spark driver should start even if its user's newest jobs have to pause for it. It is a
-// notebook, or a stream that restarts and whose place another job may have taken meanwhile.
+// Urgent reports whether a Spark driver should start even if its user's newest jobs lose their executors for it. It is
+// a notebook, or a stream that restarts and whose place another job may have taken meanwhile.
 func Urgent(d *model.Job) bool {
 	restarts := len(d.Finished) > 0 || len(d.Replaces) > 0
 	if restarts && d.Spec.LongRunning() {
@@ -63,6 +66,7 @@ func NewAdmission(v View, levels Levels) *Admission {
 	a := &Admission{
 		view: v, levels: levels, kept: map[string]model.Amount{}, onWorker: map[model.WorkerID]model.Amount{},
 		started: map[model.Tenant]model.Amount{}, taken: map[ownSlot]bool{}, placed: map[model.JobID]bool{},
+		keptByUser: map[string]model.Amount{},
 	}
 	v.HoldingDrivers(func(d *model.Job) bool {
 		a.Add(d)
@@ -79,29 +83,35 @@ func coresAndMemoryOf(d *model.Job) model.Amount {
 // Add counts a driver of any kind as placed.
 func (a *Admission) Add(d *model.Job) {
 	a.placed[d.ID] = true
-	queue := d.Tenant().Queue
-	a.kept[queue] = a.kept[queue].Plus(1, coresAndMemoryOf(d))
+	a.keep(d.Tenant(), coresAndMemoryOf(d))
 	if !usesExecutors(d) {
 		return
 	}
 	a.started[d.Tenant()] = a.started[d.Tenant()].Plus(1, coresAndMemoryOf(d)).Plus(1, firstCore(d))
-	if !a.taken[slotOf(d)] {
+	if !a.taken[slotOf(d)] || slotOf(d).stream {
 		a.taken[slotOf(d)] = true
-		a.kept[queue] = a.kept[queue].Plus(1, firstCore(d))
+		a.keep(d.Tenant(), firstCore(d))
 	}
+}
+
+func (a *Admission) keep(t model.Tenant, amount model.Amount) {
+	a.kept[t.Queue] = a.kept[t.Queue].Plus(1, amount)
+	a.keptByUser[t.User] = a.keptByUser[t.User].Plus(1, amount)
 }
 
 // Admits reports whether a waiting driver that NeedsAdmission may start. The user's level must have two cores left for
 // it, however large the driver is, because a small job that never ends would otherwise keep a large one out for ever.
-// For the first job in each ownSlot, it is enough that the cluster has those two cores.
+// For the first job in each ownSlot, it is enough that the cluster and the limits have those two cores.
 func (a *Admission) Admits(d *model.Job) bool {
 	if len(a.started) == 0 {
 		return true // there is no Spark job to wait for
 	}
 	slotIsFree := !a.taken[slotOf(d)]
 	furtherNotebook := d.IsNotebook() && !slotIsFree // more servers must not give a user more cores
+	user := d.Tenant().User
+	withinLimit := a.view.Settings().UserLimit(user).Allows(a.keptByUser[user], model.Amount{}.Plus(2, firstCore(d)))
 	switch {
-	case slotIsFree && a.hasTwoCoresBeside(a.kept, d):
+	case slotIsFree && withinLimit && a.hasTwoCoresBeside(a.kept, d):
 		return true
 	case Urgent(d) && !furtherNotebook: // it may exceed the level by half
 		return model.Amount{}.Plus(3, a.Level(d.Tenant())).Covers(model.Amount{}.Plus(2, a.needWith(d)))

@@ -100,7 +100,7 @@ func (d *Division) addQueue(q *party, spark map[model.Tenant]sparkJobs, settings
 		jobs, limit := spark[tenant], settings.UserLimit(user.name)
 		q.level.Spark[user.name] = jobs.divide(cappedBy(forUsers, limit, model.Amount{}), settings)
 		allSlots := slotsFitQueue && limit.Allows(jobs.drivers, model.Amount{Cores: jobs.slotsInUse()})
-		for _, id := range jobs.guaranteed(cappedBy(forExecutors, limit, jobs.drivers), allSlots) {
+		for _, id := range jobs.guaranteed(cappedBy(forExecutors, limit, jobs.drivers), q.level.User, allSlots) {
 			d.Guaranteed[id] = true
 		}
 	}

@@ -112,7 +112,8 @@ func (jobs sparkJobs) divide(part model.Amount, settings model.Settings) SparkLe
 // guaranteed returns the jobs whose smallest executors fit together in room. A notebook that runs a cell goes first,
 // and then the oldest finite job, because only the end of a job frees its driver's core. Idle notebooks and streams are
 // next, and then the other jobs by age. The first job may exceed room, and with allSlots so may each ownSlot's first.
-func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.JobID) {
+// So may the streams, as far as their executors alone fit into the user's level.
+func (jobs sparkJobs) guaranteed(room, level model.Amount, allSlots bool) (ids []model.JobID) {
 	var busyNotebooks, idleNotebooks, streams, finite []*model.Job
 	for _, app := range jobs.apps {
 		switch {
@@ -127,12 +128,18 @@ func (jobs sparkJobs) guaranteed(room model.Amount, allSlots bool) (ids []model.
 		}
 	}
 	oldest := min(len(finite), 1)
+	var ofStreams model.Amount
 	used, taken := jobs.urgent, make(map[ownSlot]bool)
 	for _, app := range slices.Concat(busyNotebooks, finite[:oldest], idleNotebooks, streams, finite[oldest:]) {
 		size := app.Spec.Profile
-		withApp := used.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
+		smallest := model.Amount{}.Plus(max(app.Spec.MinExecutors, 1), size.Amount(size.FewestCores()))
+		withApp, streamFits := used.Plus(1, smallest), false
+		if jobs.slots[app.ID].stream {
+			ofStreams = ofStreams.Plus(1, smallest)
+			streamFits = Ratio(ofStreams, level).Dominant <= 1
+		}
 		hasSlot := allSlots && !taken[jobs.slots[app.ID]]
-		if len(ids) == 0 || hasSlot || Ratio(withApp, room).Dominant <= 1 {
+		if len(ids) == 0 || hasSlot || streamFits || Ratio(withApp, room).Dominant <= 1 {
 			used, taken[jobs.slots[app.ID]] = withApp, true
 			ids = append(ids, app.ID)
 		}

@@ -49,6 +49,9 @@ func (p *planner) preempt(ctx context.Context) (time.Duration, error) {
 				p.log.Debug("claim rejected", "reason", string(v.Rejection), "text", v.Text)
 				continue
 			}
+			if !wave[i].Preempts() {
+				continue
+			}
 			for _, victim := range wave[i].Victims {
 				if e, _ := state.Executor(victim.Ref); e.State.Live() {
 					job, _ := state.Job(e.Job)

@@ -51,12 +51,18 @@ func (x *Explainer) refusal(d *model.Job) api.WhyReason {
 	r.Text = fmt.Sprintf("%s's share of the cluster (%s, %s) has no room for another Spark job, "+
 		"because each job needs a driver and an executor",
 		textName(t.User), model.Plural(max(level.Cores, 0), "core"), size(max(level.MemoryMiB, 0)))
-	amounts := make(map[model.JobID]int64)
+	amounts, streams := make(map[model.JobID]int64), 0
 	for _, placed := range started {
+		if placed.Spec.LongRunning() && !placed.IsNotebook() {
+			streams++
+		}
 		amounts[placed.ID] = int64(placed.Spec.Profile.Cores)
 		for _, a := range x.mergedApps(placed) {
 			amounts[a.ID] = int64(model.CoresCounted(a))
 		}
+	}
+	if streams > 0 {
+		r.Text += fmt.Sprintf(", and a stream always keeps both (%s running)", isAre(streams, "stream"))
 	}
 	x.newHolders(api.ResourceCores, amounts, 0).addTo(&r)
 	x.admission.reasons[t] = r

@@ -62,6 +62,7 @@ func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 	if a.Spec.LongRunning() && !x.v.BacksOff(a.ID) { // the backoff names the last failure itself
 		reasons = append(reasons, x.crashes(a)...)
 	}
+	reasons = append(reasons, x.pauses(a)...)
 	reasons = append(reasons, x.borrowing(a)...)
 	reasons = append(reasons, x.portInUse(a)...)
 	if out.Waiting {
@@ -156,7 +157,8 @@ func finish(out api.Why, reasons []api.WhyReason) api.Why {
 		reasons = slices.DeleteFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyBorrowedMemory })
 	}
 	out.Never = out.Waiting && anyWithNever(reasons, true) && !slices.ContainsFunc(reasons, func(r api.WhyReason) bool {
-		return !r.Never && r.Code != api.WhyBorrowing && r.Code != api.WhyPortInUse && r.Code != api.WhyCrashing
+		asides := []api.WhyCode{api.WhyBorrowing, api.WhyPaused, api.WhyPortInUse, api.WhyCrashing}
+		return !r.Never && !slices.Contains(asides, r.Code)
 	})
 	out.Text = join(reasons)
 	if out.Remedy != "" {
@@ -313,6 +315,9 @@ func (x *Explainer) profile(a *model.Job, w *want) []api.WhyReason {
 		if room {
 			out = x.next(a.ID, x.waitingApps().ahead(a.ID), reasons)
 		} else if anyWithNever(reasons, false) {
+			if sharing := x.overbooking(a, w.profile); len(sharing) > 0 {
+				return sharing
+			}
 			out = append(reasons, x.waitingApps().ahead(a.ID)...)
 		}
 	}

@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -25,7 +26,7 @@ func markDetails(reasons []api.WhyReason) {
 			api.WhyAhead:        i > 0,
 			api.WhyLeftOver:     follows(api.WhyBusy),
 			api.WhyBusy:         follows(api.WhyDriverHeadroom, api.WhyGang),
-			api.WhyNoPreemption: follows(api.WhyReserved),
+			api.WhyNoPreemption: follows(api.WhyReserved) && !strings.HasSuffix(r.Text, textIsStream),
 		}
 		r.Detail = r.Detail || superseded[r.Code]
 	}

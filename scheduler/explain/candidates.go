@@ -139,7 +139,7 @@ func (x *Explainer) gang(n *need, now int, available, open []int) api.WhyReason 
 	}
 	enoughFor := func(resource string) (executors int64) {
 		for _, i := range open {
-			executors += amountOf(x.workers[i].free, resource) / max(n.amount(resource), 1)
+			executors += max(amountOf(x.workers[i].free, resource), 0) / max(n.amount(resource), 1)
 		}
 		return executors
 	}

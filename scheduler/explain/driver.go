@@ -161,6 +161,11 @@ func (x *Explainer) queued(d *model.Job) []api.WhyReason {
 		return append(reasons, ahead...)
 	}
 	room, out := x.place(&n, x.requesterOf(d))
+	if !room && !anyWithNever(out, true) {
+		if sharing := x.overbooking(d, model.ProfileDefault); len(sharing) > 0 {
+			return sharing
+		}
+	}
 	switch headroom := x.driverHeadroom(d, &n); {
 	case room && x.placedNext(d.ID):
 		// Headroom need not bar it: a driver that is placed earlier in the pass may take the room in question.

@@ -188,6 +188,13 @@ var cases = []struct {
 		a.ReservedTick, s.executors[1].PlacedTick = s.tick-2000, s.tick
 		return "b", Options{}
 	}, false, []string{"BORROWING 1 executor is borrowing capacity that is reserved for ann's a.py, and may be preempted for it"}},
+	{"executor paused to be resized", func(s *state) (string, Options) {
+		s.contended(model.PolicyFair)
+		b, e := s.apps[0], s.executors[1]
+		b.Spec.Spark = &model.SparkSpec{JavaOpts: []string{model.PausesOption}}
+		e.PausedTick, e.PausedFor = s.tick-60_000, b.ID
+		return "b", Options{}
+	}, false, []string{"PAUSED 1 executor is paused to be resized; running tasks may finish first, for at most 9m"}},
 	{"protected work cannot borrow", func(s *state) (string, Options) {
 		s.settings.Policy, s.settings.Queues = model.PolicyFair, []model.Queue{{Name: "prod", Weight: 1, Protected: true}}
 		s.worker("w1", 4, 8192, 0)

@@ -62,7 +62,8 @@ func (x *Explainer) holdersOn(resource string, at []int) holders {
 	var offered int64
 	for _, i := range at {
 		w := &x.workers[i]
-		offered += amountOf(w.whole(), resource)
+		excess := max(-amountOf(w.free, resource), 0) // an overbooked worker must not take a holder above 100%
+		offered += amountOf(w.whole(), resource) + excess
 		for _, e := range x.processes(w.rec.ID) {
 			size := model.Free{Cores: e.Cores, MemoryMiB: e.MemoryMiB, Offered: e.Resources}
 			amounts[e.Job] += amountOf(size, resource)

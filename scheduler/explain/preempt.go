@@ -89,13 +89,23 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	if !p.ok {
 		return append(x.reserved(d), no("the job cannot preempt: "+x.obstacle(d, rivals))...)
 	}
-	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
+	if paused := x.pausedFor(j); len(paused) > 0 {
+		return paused
+	}
+	startsAt, awaited := since+x.settings.PreemptAfterMs, x.awaitedVictims(j, profile, p.victims)
+	if len(awaited) > 0 {
+		startsAt = max(startsAt, preempt.PatientUntil(x.v, j.ID))
+	}
+	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, startsAt-x.v.Tick())}
 	r.Text = "preemption is about to make room for the job"
 	if r.LeftMs > 0 {
 		r.Text = "preemption starts in " + seconds(r.LeftMs)
 	}
 	if len(p.victims) > 0 {
 		r.Text += ", and will probably take from " + x.textJobsOf(p.victims)
+	}
+	if slices.ContainsFunc(awaited, x.needsPause) {
+		r.Text += textTasksFinish(x.settings.TaskGraceMs())
 	}
 	return []api.WhyReason{r}
 }
@@ -146,6 +156,8 @@ func (x *Explainer) obstacle(d *fairshare.Demand, rivals []*model.Job) string {
 		return fmt.Sprintf("%s is already stopping", x.textJob(a))
 	case a.InBarrier && q.Priority == x.settings.Queue(t.Queue).Priority:
 		return fmt.Sprintf("%s is in a barrier stage, and would fail if it lost an executor", x.textJob(a))
+	case q.Priority == x.settings.Queue(t.Queue).Priority && x.keepsOnlyExecutor(d, a):
+		return x.textJob(a) + textIsStream
 	case a.Tenant() == t && d.Spark && a.IsSparkApp():
 		return fmt.Sprintf("a user's Spark jobs share equally, and %s cannot spare enough", x.textJob(a))
 	case a.Tenant() == t:

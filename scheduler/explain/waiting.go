@@ -208,6 +208,7 @@ func generalSummaries() map[api.WhyCode]string {
 		api.WhyGang:              "no room for the whole gang",
 		api.WhyReserved:          "waiting for older jobs",
 		api.WhyBorrowing:         "may be preempted",
+		api.WhyPaused:            "executors are paused",
 		api.WhyWithheld:          "reserved for another job",
 		api.WhyPreempting:        "making room for it",
 		api.WhyNoPreemption:      "nothing can be preempted",

@@ -26,6 +26,9 @@ type Demand struct {
 	CannotRun bool
 	// ReservedTick is when the claimant's reservation began, or 0. It is set only with CannotRun.
 	ReservedTick int64
+	// EndsOverbooking is set if the victims must also free the cores by which their worker is overbooked. DemandOf
+	// does not set it.
+	EndsOverbooking bool
 }
 
 // MinCores returns the fewest cores with which one process can start.

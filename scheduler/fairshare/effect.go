@@ -35,7 +35,8 @@ type Effect struct {
 	// ratios could otherwise undo the claim, after which the claimant would reserve and preempt again, for ever.
 	Shields bool
 
-	trial *Trial
+	trial  *Trial
+	demand *Demand
 	// earlier is the effect of the earlier members of a gang, or nil; see WeighAfter. What the maps
 	// below lack is read from it, or else from the trial.
 	earlier     *Effect
@@ -81,7 +82,13 @@ func (ef *Effect) Room(worker model.WorkerID) model.Amount {
 	if ef.earlier != nil {
 		return readThrough(ef.rooms, worker, ef.earlier.Room)
 	}
-	return readThrough(ef.rooms, worker, ef.trial.Room)
+	return readThrough(ef.rooms, worker, ef.roomBefore)
+}
+
+func (ef *Effect) roomBefore(worker model.WorkerID) model.Amount {
+	room := ef.trial.Room(worker)
+	room.Cores += ef.trial.ignoredOverbooking(ef.demand, worker)
+	return room
 }
 
 // CountLiveVictims returns how many live processes with the given profile the claim takes from a job.

@@ -61,7 +61,7 @@ func (ef *Effect) mayStop(d *Demand, gained gain, victim *model.Executor) bool {
 		return true
 	case job.InBarrier && !tr.barrierYields(job.Tenant(), d.Tenant):
 		return false
-	case tr.Guaranteed[job.ID] && ef.keptCores(job) == 0:
+	case tr.Guaranteed[job.ID] && ef.keptCores(job) == 0, !ef.keepsStreamRunning(victim):
 		return false
 	case d.sharesWith(job):
 		return ef.ownJobYields(d, gained, victim)

@@ -65,6 +65,10 @@ func (ef *Effect) replacementSize(job *model.Job, victim *model.Executor) (size 
 		unmetAfter := model.UnmetCores(job, victim.Profile) + ef.lossOf(jobProfileOf(victim)).cores
 		most = min(most, unmetAfter+profile.Cores-1)
 	}
+	if ef.trial.NeedsHandover(victim, ef.CountLiveVictims(victim.Job, victim.Profile)) {
+		// It should start beside the victim. If not even the smallest can, keepsStreamRunning decides.
+		allowedMiB = min(allowedMiB, max(ef.trial.FreeMiB(victim.Worker), profile.Smallest().MemoryMiB))
+	}
 	for cores := profile.CoresWithin(most); cores > 0; cores -= profile.FewestCores() {
 		size = profile.Amount(cores)
 		if size.MemoryMiB <= allowedMiB && room.Covers(size) {

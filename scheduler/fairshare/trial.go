@@ -20,6 +20,10 @@ type State interface {
 	HoldingExecutors(f func(*model.Executor) bool)
 	// Room returns the capacity of a worker that is free or being freed by preemption, and is not held.
 	Room(model.WorkerID) model.Amount
+	// WorkerExecutors visits the non-terminal processes on one worker, until f returns false.
+	WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool)
+	// Usage returns what the processes on a worker use, without its holds.
+	Usage(id model.WorkerID) model.Usage
 }
 
 // Trial is a what-if copy of the cluster: a State plus the claims that were planned but are not
@@ -33,6 +37,8 @@ type Trial struct {
 	// Stopping lists the processes that were being killed for another reason than preemption when the
 	// trial began. They are the cheapest victims, because they exit anyway.
 	Stopping []*model.Executor
+	// Paused lists the executors that were paused when the trial began.
+	Paused []*model.Executor
 	// Division is the target of all claims, none of which changes it.
 	scheduler.Division
 
@@ -45,10 +51,12 @@ type Trial struct {
 	rooms              map[model.WorkerID]model.Amount
 	jobs               map[model.JobID]*model.Job
 
-	claimed  map[model.Scope]model.Amount // the holds that this trial has given to claimants
-	shielded map[shieldKey]model.Amount   // of processes and holds
-	cloned   map[model.JobID]bool         // the jobs of which the trial has its own copy; see editJob
-	byStart  map[model.Scope][]subtotal   // cache of subtotalsByStart
+	held     map[model.WorkerID]model.Amount // all holds, including those of the trial
+	claimed  map[model.Scope]model.Amount    // the holds that this trial has given to claimants
+	shielded map[shieldKey]model.Amount      // of processes and holds
+	cloned   map[model.JobID]bool            // the jobs of which the trial has its own copy; see editJob
+	byStart  map[model.Scope][]subtotal      // cache of subtotalsByStart
+	streams  map[model.Tenant]model.Amount   // the smallest executors that would keep a tenant's streams running
 
 	inBarrier map[model.Tenant][]model.JobID // cache of barrierYields
 }
@@ -66,16 +74,24 @@ func NewTrial(s State) *Trial {
 		allocatedToDrivers: make(map[model.Scope]model.Amount),
 		rooms:              make(map[model.WorkerID]model.Amount),
 		jobs:               make(map[model.JobID]*model.Job),
+		held:               make(map[model.WorkerID]model.Amount),
 		claimed:            make(map[model.Scope]model.Amount),
 		shielded:           make(map[shieldKey]model.Amount),
 		cloned:             make(map[model.JobID]bool),
+		streams:            make(map[model.Tenant]model.Amount),
 	}
 	for _, id := range s.Holders() {
-		tr.addShieldedHolds(tr.Job(id), tr.Job(id).Holds)
+		tr.countHolds(tr.Job(id), tr.Job(id).Holds)
 	}
 	s.HoldingExecutors(func(process *model.Executor) bool {
 		if process.Shielded && process.State.Live() {
 			tr.addShielded(tr.Job(process.Job), process.Amount())
+		}
+		if tr.isLastOfStream(process, 1) {
+			tr.countStream(process)
+		}
+		if process.Paused() {
+			tr.Paused = append(tr.Paused, process)
 		}
 		// Victims, and executors that a drain has displaced, no longer count as allocated.
 		noLongerAllocated := process.Leaving || process.PreemptTick > 0
@@ -146,22 +162,55 @@ func (tr *Trial) Job(id model.JobID) *model.Job {
 // ReservedTick of holds that are shielded.
 func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
 	effect := tr.Weigh(d, holds, victims)
+	if effect.Shields {
+		for i := range holds {
+			holds[i].ReservedTick = d.ReservedTick
+		}
+	}
+	tr.record(effect, d, holds, victims)
+	return effect
+}
+
+func (tr *Trial) record(effect *Effect, d *Demand, holds []model.Hold, victims []*model.Executor) {
 	maps.Copy(tr.allocated, effect.allocations)
-	maps.Copy(tr.rooms, effect.rooms)
+	for worker, room := range effect.rooms {
+		room.Cores -= tr.ignoredOverbooking(d, worker)
+		tr.rooms[worker] = room
+	}
 	for _, victim := range victims {
 		tr.recordVictim(victim)
 	}
 	for _, replacement := range effect.Replacements {
 		app := tr.editJob(replacement.Victim.Job)
 		app.Holds = append(app.Holds, replacement.Hold)
-	}
-	if effect.Shields {
-		for i := range holds {
-			holds[i].ReservedTick = d.ReservedTick
-		}
+		tr.countHolds(app, []model.Hold{replacement.Hold})
 	}
 	tr.recordHolds(d, holds)
-	return effect
+}
+
+func (tr *Trial) countHolds(job *model.Job, holds []model.Hold) {
+	tr.addShieldedHolds(job, holds)
+	for _, hold := range holds {
+		tr.held[hold.Worker] = tr.held[hold.Worker].Plus(1, job.Profiles[hold.Profile].Amount(hold.Cores))
+	}
+}
+
+// HeldCores returns the cores of all holds on a worker, after the trial's claims.
+func (tr *Trial) HeldCores(id model.WorkerID) int { return tr.held[id].Cores }
+
+// FreeMiB returns the memory of a worker that a process could use immediately, and that no hold needs.
+func (tr *Trial) FreeMiB(id model.WorkerID) int64 {
+	w, _, ok := tr.state.SchedulableWorker(id)
+	if !ok {
+		return 0
+	}
+	return w.Offer.MemoryMiB - tr.state.Usage(id).MemoryMiB - tr.held[id].MemoryMiB
+}
+
+// WithinLimits reports whether the limits of a tenant's queue and user allow it more, after the trial's claims.
+func (tr *Trial) WithinLimits(t model.Tenant, more model.Amount) bool {
+	cores, memoryMiB := tr.newEffect(nil, nil).leftUnderLimits(t)
+	return more.Cores <= cores && more.MemoryMiB <= memoryMiB
 }
 
 // recordVictim updates what an Effect does not track about a victim: its tenant's total for drivers,
@@ -187,7 +236,7 @@ func (tr *Trial) recordVictim(victim *model.Executor) {
 func (tr *Trial) recordHolds(d *Demand, holds []model.Hold) {
 	job := tr.editJob(d.Claimant)
 	job.Holds = append(job.Holds, holds...)
-	tr.addShieldedHolds(job, holds)
+	tr.countHolds(job, holds)
 	for _, hold := range holds {
 		amount := d.Size.Amount(hold.Cores)
 		for _, scope := range d.Tenant.Scopes() {

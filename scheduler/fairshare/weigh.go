@@ -25,13 +25,7 @@ func (tr *Trial) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 // therefore Weigh the complete claim at the end.
 func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
 	tr.Steps += len(holds) + len(victims)
-	ef := &Effect{
-		trial:       tr,
-		earlier:     earlier,
-		allocations: make(map[model.Scope]model.Amount),
-		rooms:       make(map[model.WorkerID]model.Amount),
-		losses:      make(map[jobProfile]loss),
-	}
+	ef := tr.newEffect(earlier, d)
 	for _, hold := range holds {
 		ef.charge(d.Tenant, hold.Worker, add, d.Size.Amount(hold.Cores))
 	}
@@ -71,6 +65,17 @@ func (tr *Trial) WeighAfter(earlier *Effect, d *Demand, holds []model.Hold, vict
 		ef.Shields = true
 	}
 	return ef
+}
+
+func (tr *Trial) newEffect(earlier *Effect, d *Demand) *Effect {
+	return &Effect{
+		trial:       tr,
+		demand:      d,
+		earlier:     earlier,
+		allocations: make(map[model.Scope]model.Amount),
+		rooms:       make(map[model.WorkerID]model.Amount),
+		losses:      make(map[jobProfile]loss),
+	}
 }
 
 // gainOf returns what the claimant gains with the holds. The effect must have the holds but no victims

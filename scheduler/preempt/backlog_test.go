@@ -29,7 +29,9 @@ func newStalled(tb testing.TB, workers int) *stalled {
 	for i := range workers / 5 {
 		b.must(excludeWorker(fmt.Sprint("w", i+1), "ben"))
 	}
-	b.must(fromUser("ben", submitJob(serviceSpec(workers*4/5))))
+	service := serviceSpec(workers * 4 / 5)
+	service.Profile.MemoryMiB = b.worker("w1").Offer.MemoryMiB // so that no Spark driver can overbook a worker
+	b.must(fromUser("ben", submitJob(service)))
 	b.pass()
 	b.idle = b.must(submitJob(driverOf(false))).Job
 	b.pass()
@@ -51,7 +53,7 @@ func (b *stalled) visit(model.WorkerID) (blocked bool) {
 }
 
 func (b *stalled) wave() {
-	b.planner.NotBefore = 0
+	b.after(1000) // the interval between waves
 	b.planner.Plan(b.view(), preempt.Options{WorkerBlocked: b.visit})
 }
 

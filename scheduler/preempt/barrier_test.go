@@ -16,14 +16,15 @@ func (tm *team) startClient(user, conf string) *sparkJob {
 
 func TestBarrier_OwnJobsWaitForTheStage(t *testing.T) {
 	t.Parallel()
-	for _, conf := range []string{"", "spark.executor.cores=4"} {
+	// The second job starts in the free memory, if its first executor fits there. It cannot grow on the stage's cores.
+	for conf, during := range map[string]string{"": "ann:8 ann:1", "spark.executor.cores=4": "ann:8 ann:0"} {
 		tm := newTeam(newCluster(t), 4096, 8)
 		training := tm.startClient("ann", conf)
 		tm.settles("ann:8")
 		tm.setInBarrier(training, true)
 		tm.startClient("ann", conf)
 		tm.run(1800)
-		tm.settles("ann:8 ann:0")
+		tm.settles(during)
 		tm.setInBarrier(training, false)
 		tm.settles("ann:4 ann:4")
 	}

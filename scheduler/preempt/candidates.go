@@ -104,21 +104,27 @@ func newProgress() *progress {
 // progressKey is equal for requests that fit on the same workers and may preempt the same processes.
 type progressKey struct {
 	shape
-	tenant       model.Tenant
-	reservedTick int64
-	owedAStart   bool
-	spark        bool
+	tenant          model.Tenant
+	reservedTick    int64
+	owedAStart      bool
+	spark           bool
+	patient         bool
+	isNew           bool
+	endsOverbooking bool
 	// job is set if the request may preempt other Spark jobs of its tenant, which depends on the claimant itself.
 	job model.JobID
 }
 
 func (s *Search) progressKey(req *request) progressKey {
 	key := progressKey{
-		shape:        req.shape(),
-		tenant:       req.Tenant,
-		reservedTick: req.ReservedTick,
-		owedAStart:   s.trial.OwedAStart(&req.Demand),
-		spark:        req.Spark,
+		shape:           req.shape(),
+		tenant:          req.Tenant,
+		reservedTick:    req.ReservedTick,
+		owedAStart:      s.trial.OwedAStart(&req.Demand),
+		spark:           req.Spark,
+		patient:         req.patient,
+		isNew:           req.isNew,
+		endsOverbooking: req.EndsOverbooking,
 	}
 	job := s.trial.Job(req.Claimant)
 	likeOtherDrivers := job.IsDriver() && !scheduler.Urgent(job)

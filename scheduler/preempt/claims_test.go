@@ -118,7 +118,7 @@ func TestPreemption_ManyUsersDoNotOutweighAWeight(t *testing.T) {
 	s.must(fromUser("ben", submitJob(inQueue(driverWith(1), "prod"))))
 	s.expect(30, "ben", 1)
 	submit("ben", "prod")
-	s.expect(30, "ben", 48) // each student keeps one core
+	s.expect(300, "ben", 58) // nine tenths, although each student keeps one core
 	s.expect(1, "student0", 1)
 }
 
@@ -234,8 +234,7 @@ func gangWave(tb testing.TB, workers, members, cores int) func() []model.Claim {
 	s.must(fromUser("ben", submitJob(gang)))
 	s.pass()
 	return func() []model.Claim {
-		s.planner.NotBefore = 0
-		wave, _ := s.planner.Plan(s.v().At(s.tick+5000), preempt.Options{})
+		wave, _ := s.planner.Plan(s.v().At(s.after(5000).tick), preempt.Options{})
 		return wave
 	}
 }

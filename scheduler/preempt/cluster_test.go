@@ -36,6 +36,7 @@ type cluster struct {
 	wakeAt  int64 // of the next full pass, or 0
 
 	victims, victimCores int
+	urgentVictims        int // those of claimants that had no process
 	apps                 []model.JobID
 	drivers              []model.JobID
 	runMs                map[model.JobID]int64 // after which the processes of a job or driver succeed
@@ -152,10 +153,12 @@ func (s *cluster) failover() {
 func (s *cluster) advance(e *model.Executor) *replogv1.ExecutorReport {
 	app, id := e.Job, int(e.ID)
 	switch {
+	case e.State == model.ExecutorStuck: // it never exits
 	case e.State == model.ExecutorPlaced:
 		return stateReport(app, id, model.ExecutorRunning)
 	case e.State.Live() && s.runMs[app] > 0 && s.tick-e.PlacedTick >= s.runMs[app]:
 		return ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0)
+	case s.handsOver(e):
 	case !e.State.Live() && (s.rnd.IntN(4) == 0 || s.tick-e.StateTick >= 10_000):
 		killed := ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 15)
 		if e.PreemptTick > 0 && e.Cause == model.CauseNone && !model.IsDriver(app) {
@@ -168,6 +171,12 @@ func (s *cluster) advance(e *model.Executor) *replogv1.ExecutorReport {
 		return killed
 	}
 	return nil
+}
+
+// handsOver reports whether a victim still waits for its replacement, which takes 15 s to start.
+func (s *cluster) handsOver(e *model.Executor) bool {
+	hasHandover := e.PreemptTick-e.StateTick > s.v().Settings().PreemptGraceMs
+	return e.State == model.ExecutorDecommissioning && hasHandover && s.tick < e.StateTick+15_000
 }
 
 // step runs the cluster for stepMs, and reports whether a claim or a hold was in progress.
@@ -198,7 +207,7 @@ func (s *cluster) step() (active bool) {
 		before := s.v()
 		s.claimed(c)
 		s.checkClaim(c, before)
-		s.proof.afterDecision(s, len(c.Holds) > 0, c)
+		s.proof.afterClaim(s, c, before)
 	}
 	active = len(wave) > 0 || len(s.v().At(s.tick).Holders()) > 0
 	if active && !s.quick {

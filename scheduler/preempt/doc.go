@@ -3,7 +3,8 @@
 //
 // The leader calls Planner.Pass for each scheduling pass and Planner.Plan after it. Pass notes which
 // work waits. After preempt_after, Plan returns claims for that work, and once the victims have exited,
-// Pass places the work on the freed capacity.
+// Pass places the work on the freed capacity. A Spark job needs only free memory for that, because it may
+// share cores.
 //
 // # Terms
 //
@@ -16,6 +17,11 @@
 //   - A draft is a claim under construction. To weigh it is to ask fairshare whether it fits and is fair.
 //   - A gang is the executors of an application that can run only together, or not at all.
 //   - A victim with unset or elastic cores is split: a smaller executor replaces it on the cores that are left.
+//   - A worker is overbooked while its room has fewer than zero cores. Memory is never overbooked.
+//   - A patient job is a Spark job that makes progress while it waits. Its Spark victims of equal priority are
+//     first paused: they get no new tasks. A victim is ready once it is idle, or its tasks have had TaskGraceMs.
+//   - A resize replaces a job's own executors on one worker. It shrinks one to end overbooking, or merges several.
+//   - In a handover, a stream's only executor runs tasks until its smaller replacement has started.
 //   - A reservation is the place in line of work that is too large to claim by ratios. Processes that
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.

@@ -9,8 +9,9 @@ import (
 // claimedDrivers is the drivers that have a claim in this wave. The view does not show them as placed,
 // but they count towards max_drivers, driver_share and driver_headroom.
 type claimedDrivers struct {
-	list  []*model.Job // copies, with the worker of their hold
-	cores int
+	list    []*model.Job // copies, with the worker of their hold
+	cores   int
+	coresOn map[model.WorkerID]int
 }
 
 // exceedsDriverLimits reports whether starting a driver would exceed max_drivers or driver_share.
@@ -82,6 +83,7 @@ func (s *Search) countAsPlaced(driver *model.Job, worker model.WorkerID) {
 	s.claimedDrivers.list = append(s.claimedDrivers.list, &placed)
 	s.admission.Add(driver)
 	s.claimedDrivers.cores += driver.Spec.Profile.Cores
+	s.claimedDrivers.coresOn[worker] += driver.Spec.Profile.Cores
 	for priority := range s.headrooms {
 		s.addToHeadroom(priority, &placed)
 	}

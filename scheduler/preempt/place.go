@@ -13,7 +13,11 @@ import (
 // capacity, so the caller must apply only one of the two plans.
 func placeHolds(v View, workerBlocked func(model.WorkerID) bool) (plan []model.Placement) {
 	placer := holdPlacer{v: v, workerBlocked: workerBlocked, usage: make(map[model.WorkerID]model.Usage)}
-	for i, id := range v.Holders() {
+	holders := v.Holders()
+	placer.exclusive = workersWithExclusiveHolds(v, holders)
+	// A replacement gets free memory before a claimant does, because a stream's must start before its victim stops.
+	slices.SortStableFunc(holders, func(a, b model.JobID) int { return trueFirst(isStopping(v, a), isStopping(v, b)) })
+	for i, id := range holders {
 		job, ok := v.ActiveApp(id) // the leader's view hides quarantined applications only from this lookup
 		if model.IsDriver(id) {
 			job, ok = v.Job(id)
@@ -27,10 +31,31 @@ func placeHolds(v View, workerBlocked func(model.WorkerID) bool) (plan []model.P
 	return plan
 }
 
+// workersWithExclusiveHolds returns the workers on which a job that does not share cores is about to start. Others
+// must not start early there, because that job would then also wait for their victims.
+func workersWithExclusiveHolds(v View, holders []model.JobID) map[model.WorkerID]bool {
+	workers := make(map[model.WorkerID]bool)
+	for _, id := range holders {
+		job, _ := v.Job(id)
+		for _, hold := range job.Holds {
+			if !SharesCores(job, hold.Profile) {
+				workers[hold.Worker] = true
+			}
+		}
+	}
+	return workers
+}
+
+func isStopping(v View, id model.JobID) bool {
+	job, ok := v.Job(id)
+	return ok && job.Stopping > 0
+}
+
 // holdPlacer turns holds into placements, and remembers what those use so that no two get the same capacity.
 type holdPlacer struct {
 	v             View
 	workerBlocked func(model.WorkerID) bool      // may be nil
+	exclusive     map[model.WorkerID]bool        // see workersWithExclusiveHolds
 	usage         map[model.WorkerID]model.Usage // overrides the view for workers that have placements
 }
 
@@ -74,6 +99,9 @@ func (p *holdPlacer) place(job *model.Job, gangID uint32) (placements []model.Pl
 
 // allocate adds a process with the hold's cores to the usage of the hold's worker, if it fits there now.
 // It returns the addresses of the named resources that the process gets, such as GPUs 0 and 1.
+//
+// The process needs only the memory, unless the worker has an exclusive hold. It then also waits for the cores of the
+// victims there, but not for those by which the worker would stay overbooked anyway.
 func (p *holdPlacer) allocate(hold model.Hold, size model.Profile) (addresses model.Resources, fits bool) {
 	w, _, schedulable := p.v.SchedulableWorker(hold.Worker)
 	if !schedulable {
@@ -87,6 +115,11 @@ func (p *holdPlacer) allocate(hold model.Hold, size model.Profile) (addresses mo
 		before = p.v.Usage(hold.Worker)
 	}
 	free := model.FreeOf(w.Offer, before)
+	overbooked := max(-p.v.Room(hold.Worker).Cores, 0)
+	if !p.exclusive[hold.Worker] {
+		overbooked = w.Offer.MaxBookedCores() - w.Offer.Cores
+	}
+	free.Cores += overbooked
 	if !model.Fits(free, hold.Cores, size.MemoryMiB, size.Resources) {
 		return nil, false
 	}

@@ -13,10 +13,6 @@ type View interface {
 	fairshare.State
 	// ExecutorsOf visits one job's non-terminal processes in ID order, until f returns false.
 	ExecutorsOf(id model.JobID, f func(*model.Executor) bool)
-	// WorkerExecutors visits the non-terminal processes on one worker, until f returns false.
-	WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool)
-	// Usage returns what the processes on a worker use, without its holds.
-	Usage(id model.WorkerID) model.Usage
 }
 
 // findContender looks up a job that competes for capacity: an active application, or a driver that may be
@@ -49,10 +45,14 @@ type Options struct {
 // waveIntervalMs is the least time between two searches for claims.
 const waveIntervalMs = 1000
 
+// longPauseSearchIntervalMs is the time between two searches for pauses that run out of steps. Each starts from the
+// beginning, and pauses last for minutes, so one in every wave would only delay the jobs that are starting.
+const longPauseSearchIntervalMs = 30_000
+
 // Planner tracks how long work has waited, and plans claims for it. The times are not replicated, so a
 // failover restarts them. The zero Planner is ready for use. It is not safe for concurrent use.
 type Planner struct {
-	// NotBefore is the tick before which Plan does nothing. Plan sets it, and the caller may change it.
+	// NotBefore is the tick before which Plan does nothing. The caller sets it to limit the time in Plan.
 	NotBefore int64
 	// Closed lists the workers that are closed for reservations. Plan sets it, and Pass obeys it.
 	Closed Closures
@@ -63,6 +63,17 @@ type Planner struct {
 	waits      map[model.JobID]*wait // nil until the first full read of the view
 	waitCounts map[model.Tenant]int  // how many waits each tenant has
 	fullReads  uint64                // counts the calls of observeAll
+
+	// nextWaveAt is the tick before which only a Spark job without a process causes a wave.
+	nextWaveAt int64
+	// hasNewStart is set if such a job has begun to wait since the last wave.
+	hasNewStart bool
+	// unsettled is set while executors may have to be resumed or resized, which needs waves even if nothing waits.
+	unsettled bool
+	// pauseNeededAt has, for each paused executor, the last tick at which a wave wanted it paused.
+	pauseNeededAt map[model.ExecutorRef]int64
+	// nextPauseSearchAt is the tick before which no wave searches for pauses or resizes.
+	nextPauseSearchAt int64
 }
 
 // Pass runs one scheduling pass with ix, and notes which work waits.
@@ -81,52 +92,94 @@ func (p *Planner) Pass(
 	return plan
 }
 
-// Plan returns one wave of claims for the work that has waited for preempt_after. The claims that
-// preempt come first, then those that end useless reservations, then those that start new ones.
+// Plan returns one wave of claims. Those that overbook workers come first, then those that preempt for work that has
+// waited for preempt_after, then those that resize, pause and resume executors, and last those for reservations.
 //
 // v should include the placements of the last pass. wakeAt is the tick at which to call Plan again
 // even if nothing changes, or 0.
 func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
-	now := v.Tick()
-	if len(p.waits) == 0 {
+	now, settings := v.Tick(), v.Settings()
+	if len(p.waits) == 0 && !p.unsettled {
 		p.Levels = nil
 		return nil, 0
 	}
-	if now < p.NotBefore {
-		return nil, p.NotBefore
+	notBefore := p.NotBefore
+	if !p.hasNewStart {
+		notBefore = max(notBefore, p.nextWaveAt)
 	}
-	settings := v.Settings()
+	if now < notBefore {
+		return nil, notBefore
+	}
 	if !settings.Preempts() {
 		return nil, 0
 	}
-	due, nextDueAt := p.dueWaits(v, settings)
+	due, mayOverbook, nextDueAt := p.dueWaits(v, settings)
+	p.hasNewStart, p.Levels = false, nil
 	hadClosures := len(p.Closed) > 0
-	if len(due) == 0 && !hadClosures {
-		p.Levels = nil
-		p.NotBefore = sooner(now+waveIntervalMs, nextDueAt)
+	isQuiet := len(due) == 0 && len(mayOverbook) == 0 && !hadClosures
+	if isQuiet && !p.unsettled {
+		p.nextWaveAt = sooner(now+waveIntervalMs, nextDueAt)
 		return nil, nextDueAt
 	}
-	p.NotBefore = now + waveIntervalMs
+	p.nextWaveAt = sooner(now+waveIntervalMs, nextDueAt)
 
 	search := NewSearch(v, opt)
-	p.Levels = search.trial.Levels
-	reservations, releases := search.Review(p.withReservation())
-	claims, finished := search.planWave(due)
-	if finished {
-		for _, w := range p.waits {
-			w.searched = false // the next wave starts from the beginning
-		}
+	if !isQuiet {
+		p.Levels = search.trial.Levels
 	}
-	grants, overdueAt := search.grantReservations(due, reservations)
+	wave, finished := p.search(search, due, mayOverbook)
 	p.Closed = search.closed
 
 	// Closures end as time passes, and a pass must follow when one has ended. So they need the next wave
 	// even if nothing changes, as does an unfinished search.
 	wakeAt = nextDueAt
 	if !finished || hadClosures || len(p.Closed) > 0 {
-		wakeAt = p.NotBefore
+		wakeAt = p.nextWaveAt
 	}
-	return slices.Concat(claims, releases, grants), sooner(wakeAt, overdueAt)
+	return wave, sooner(wakeAt, search.wakeAt)
+}
+
+// search runs the parts of a wave in their order. finished is false if it ran out of steps.
+func (p *Planner) search(
+	s *Search, due map[model.Tenant][]*wait, mayOverbook []*wait,
+) (wave []model.Claim, finished bool) {
+	reservations, releases := s.Review(p.withReservation())
+	s.resetSteps() // Review repeats all of its visits in each wave, so they must not use up the steps
+	overbookings := s.overbook(mayOverbook)
+	finished = !s.outOfSteps()
+
+	s.resetSteps()
+	claims, searchedAll := s.planWave(due)
+	if searchedAll {
+		for _, w := range p.waits {
+			w.searched = false // the next wave starts from the beginning
+		}
+	}
+	grants, overdueAt := s.grantReservations(due, reservations)
+	s.wakeAtTick(overdueAt)
+
+	patientClaims := p.searchPatiently(s, due)
+	return slices.Concat(overbookings, claims, patientClaims, releases, grants), finished && searchedAll
+}
+
+// searchPatiently returns the claims that resize, pause and resume executors. It leaves the trial with claims that are
+// not made yet, so no other search may follow.
+func (p *Planner) searchPatiently(s *Search, due map[model.Tenant][]*wait) []model.Claim {
+	if s.v.Tick() < p.nextPauseSearchAt {
+		s.wakeAtTick(p.nextPauseSearchAt)
+		p.unsettled = true
+		return nil
+	}
+	s.resetSteps()
+	finished := s.planPauses(due)
+	if !finished {
+		p.nextPauseSearchAt = s.v.Tick() + longPauseSearchIntervalMs
+	}
+	s.resetSteps()
+	resizes := s.planResizes()
+	pauses := p.updatePauses(s, finished)
+	p.unsettled = s.unsettled || len(p.pauseNeededAt) > 0
+	return slices.Concat(resizes, pauses)
 }
 
 // sooner returns the earlier of two ticks, where 0 means never.

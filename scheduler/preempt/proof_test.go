@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
 )
@@ -32,6 +33,23 @@ func (p *proof) afterExits(s *cluster) {
 	*p = proof{division: division, measure: measure}
 }
 
+// afterClaim checks a claim. One that lets a job grow on busy cores starts the measure anew, because those end a minute
+// after the demand has changed.
+func (p *proof) afterClaim(s *cluster, c model.Claim, before *fsm.View) {
+	if p == nil {
+		return
+	}
+	job, _ := before.Job(c.Claimant)
+	if !c.Overbook || model.CoresWithHolds(job) == 0 {
+		p.afterDecision(s, len(c.Holds) > 0 || c.Resize, c)
+		return
+	}
+	if askedMs := s.tick - max(job.SubmittedTick, job.RaisedTick); askedMs >= s.v().Settings().ShareAfterMs() {
+		s.t.Fatalf("%+v overbooks a worker %d ms after the job has asked", c, askedMs)
+	}
+	p.measure = measureOf(s, p.division)
+}
+
 // afterDecision checks a claim or a plan. Only a reservation, or the placement on a hold, may leave the measure alone.
 func (p *proof) afterDecision(s *cluster, mustFall bool, decision any) {
 	if p == nil {
@@ -51,13 +69,22 @@ func (p *proof) afterDecision(s *cluster, mustFall bool, decision any) {
 func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 	v, settings := s.v().At(s.tick), s.v().Settings()
 	allocated, hasExecutor, shields := map[model.Tenant]model.Amount{}, map[model.Tenant]float64{}, map[int][]float64{}
-	add := func(j *model.Job, amount model.Amount, shielded bool, reservedTick int64) {
+	booked, small := map[int]map[model.WorkerID]bool{}, map[int]float64{}
+	add := func(j *model.Job, worker model.WorkerID, amount model.Amount, shielded bool, reservedTick int64) {
 		tenant := j.Tenant()
+		priority := settings.Queue(tenant.Queue).Priority
+		if booked[priority] == nil {
+			booked[priority] = map[model.WorkerID]bool{}
+		}
+		booked[priority][worker] = true
+		if amount.Cores < j.Spec.Profile.Cores {
+			small[priority]++
+		}
 		allocated[tenant] = allocated[tenant].Plus(1, amount)
 		if !j.IsDriver() {
 			hasExecutor[tenant] = 1
 		}
-		if priority := settings.Queue(tenant.Queue).Priority; shielded {
+		if shielded {
 			shields[priority] = append(shields[priority], float64(reservedTick))
 		}
 	}
@@ -79,7 +106,7 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 		if !e.State.Live() {
 			continue
 		}
-		add(s.job(e.Job), e.Amount(), e.Shielded, e.ReservedTick)
+		add(s.job(e.Job), e.Worker, e.Amount(), e.Shielded, e.ReservedTick)
 		if e.PlacedTick < lastAsked {
 			old[priorityOf(s.job(e.Job))]++
 		}
@@ -87,7 +114,7 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 	for _, id := range v.Holders() {
 		j := s.job(id)
 		for _, h := range j.Holds {
-			add(j, j.Profiles[h.Profile].Amount(h.Cores), h.ReservedTick > 0, h.ReservedTick)
+			add(j, h.Worker, j.Profiles[h.Profile].Amount(h.Cores), h.ReservedTick > 0, h.ReservedTick)
 		}
 	}
 	ranks := map[int][][3]float64{}
@@ -103,6 +130,11 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 	for _, priority := range slices.Backward(slices.Sorted(maps.Keys(ranks))) {
 		slices.Sort(shields[priority])
 		measure = slices.Concat(measure, []float64{old[priority]}, shields[priority], []float64{math.Inf(1), unserved[priority]})
+		overbooked := 0
+		for id := range booked[priority] {
+			overbooked += max(-v.Room(id).Cores, 0)
+		}
+		measure = append(measure, float64(overbooked))
 		slices.SortFunc(ranks[priority], func(a, b [3]float64) int { return slices.Compare(b[:], a[:]) })
 		for _, rank := range ranks[priority] {
 			measure = append(measure, rank[:]...)
@@ -110,6 +142,7 @@ func measureOf(s *cluster, division scheduler.Division) (measure []float64) {
 		slices.Sort(jobCores[priority])
 		slices.Reverse(jobCores[priority])
 		measure = append(measure, jobCores[priority]...)
+		measure = append(measure, small[priority])
 	}
 	return measure
 }

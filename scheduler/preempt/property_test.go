@@ -140,6 +140,13 @@ func (s *cluster) checkHoldsWait() {
 
 // checkClaim checks the victims of a claim that was just applied, without package fairshare.
 func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
+	switch {
+	case c.Pause, c.Resume:
+		return
+	case c.Resize:
+		s.checkResize(c, before)
+		return
+	}
 	v, set := s.v().At(s.tick), s.v().Settings()
 	claimant, _ := s.holdsOf(c.Claimant)
 	waiter, _ := before.Job(c.Claimant)
@@ -166,6 +173,9 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 		}
 		s.victims++
 		s.victimCores += e.Cores
+		if len(waiter.Live) == 0 {
+			s.urgentVictims++
+		}
 		borrowed := reserved > 0 && cmp.Or(e.ReservedTick, e.PlacedTick) > reserved
 		ownSpark := victim == claimant && a.IsSparkApp() && (waiter.IsSparkApp() || waiter.Spec.SparkSubmit)
 		if victim == claimant && !borrowed && !ownSpark || !isApp && from.Priority == to.Priority || isApp && !whole && model.GangNeeds(a) > 0 {
@@ -187,6 +197,30 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 		} else if model.CoresWithHolds(waiter) > 0 && kept < model.CoresWithHolds(s.job(c.Claimant)) {
 			s.t.Fatalf("%+v leaves %s with fewer cores than the claimant", c, a.ID)
 		}
+	}
+}
+
+// checkResize checks that a resize either merges executors, or lowers the overbooking of a worker.
+func (s *cluster) checkResize(c model.Claim, before *fsm.View) {
+	job, lostCores := s.job(c.Claimant), 0
+	var worker model.WorkerID
+	for _, victim := range c.Victims {
+		e, _ := before.Executor(victim.Ref)
+		worker, lostCores = e.Worker, lostCores+e.Cores
+		s.victims++
+		s.victimCores += e.Cores
+		if len(c.Victims) > 1 && (!e.Idle || e.Keeps != model.KeepsNothing) {
+			s.t.Fatalf("%+v merges %s, which has tasks or data", c, e.Ref())
+		}
+	}
+	for _, hold := range c.Holds {
+		lostCores -= hold.Cores
+	}
+	if lostCores > 0 && before.At(s.tick).Room(worker).Cores >= 0 {
+		s.t.Fatalf("%+v shrinks a job on a worker that is not overbooked", c)
+	}
+	if job.IsSparkApp() && model.CoresWithHolds(job) == 0 && job.Targets[0] != 0 {
+		s.t.Fatalf("%+v takes the job's last executor", c)
 	}
 }
 
@@ -244,11 +278,11 @@ func TestPreemption_InvariantsAndTermination(t *testing.T) {
 			}
 		}
 		began := s.tick
-		for lastActive := began; s.tick-lastActive < 20_000; {
+		for lastActive := began; s.tick-lastActive < s.v().Settings().ShareAfterMs()+20_000; {
 			if s.step() {
 				lastActive = s.tick
 			}
-			if s.tick-began > 600_000 {
+			if s.tick-began > 1800_000 {
 				s.t.Fatalf("preemption has not stopped after %d victims", s.victims)
 			}
 		}
@@ -305,9 +339,9 @@ func TestPreemption_Claimants(t *testing.T) {
 		{"one wave serves all users", []*replogv1.Command{submitJob(serviceSpec(4)), submitJob(serviceSpec(4))}, []int{1, 1}},
 		{"gang within its share", []*replogv1.Command{gang(2)}, []int{2}},
 		{"gang above its share", []*replogv1.Command{gang(3)}, nil},
-		{"driver", []*replogv1.Command{sparkDriver(3)}, []int{1}},
+		{"driver", []*replogv1.Command{sparkDriver(3)}, []int{0}}, // it overbooks the worker
 		{"driver without headroom", []*replogv1.Command{sparkDriver(4)}, nil},
-		{"second driver without headroom", []*replogv1.Command{sparkDriver(3), sparkDriver(3)}, []int{1}},
+		{"second driver without headroom", []*replogv1.Command{sparkDriver(3), sparkDriver(3)}, []int{0}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -345,8 +379,7 @@ func BenchmarkPreemptionWave(b *testing.B) {
 	var p preempt.Planner
 	p.Pass(r.index, r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{})
 	for b.Loop() {
-		p.NotBefore = 0
-		if wave, _ := p.Plan(r.v().At(r.tick+5000), preempt.Options{MaxHolds: 4096}); len(wave) != 4096 {
+		if wave, _ := p.Plan(r.v().At(r.after(5000).tick), preempt.Options{MaxHolds: 4096}); len(wave) != 4096 {
 			b.Fatalf("%d claims, want 4096", len(wave))
 		}
 	}

@@ -18,6 +18,10 @@ type request struct {
 	// noHeadroom has the few workers on which a driver would leave no room for executors.
 	noHeadroom map[model.WorkerID]bool
 
+	// patient is set if the request waits for the tasks of its victims; see stage. isNew is set with it until
+	// PatientUntil.
+	patient, isNew bool
+
 	// earlier is the part of a gang's claim that is already chosen.
 	earlier earlierMembers
 	// spares, if set, reports the processes that must not be victims although the rules allow it; see widenHolds.

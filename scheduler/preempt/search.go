@@ -18,12 +18,22 @@ type Search struct {
 	tenants []*victimTenant // those with processes that could be victims
 	// largestSparkJob has the cores of each tenant's largest Spark application at the start of the wave.
 	largestSparkJob map[model.Tenant]int
-	closed          Closures // set by Review
+	closed          Closures      // set by Review
+	sparkApps       []model.JobID // the active ones
+
+	stage   stage
+	toPause []pause
+	// wakeAt is the next tick at which a wave could find something else, although nothing has changed, or 0.
+	wakeAt         int64
+	hasOverbooking bool // some worker was overbooked at the start of the wave
+	// unsettled is set if a worker is overbooked, or a job has small executors.
+	unsettled bool
 
 	// What the claims of the wave have changed so far.
 	trial          *fairshare.Trial
 	hasClaim       map[model.JobID]bool
 	isVictim       map[*model.Executor]bool
+	isStopped      map[*model.Executor]bool // the victims of claims that are made, and do not only pause them
 	claimedDrivers claimedDrivers
 	admission      *scheduler.Admission
 	// withRoom lists the workers that had a core of room at the start, and then the worker of each victim.
@@ -35,10 +45,12 @@ type Search struct {
 
 	// Caches, which are filled on first use.
 	progress    map[progressKey]*progress
-	fitsIfEmpty map[shape]bool              // see fitsEmptyCluster
-	headrooms   map[int]*scheduler.Headroom // by the priority of the claimant
-	newestFirst []*model.Executor           // all processes; see borrowersOf
-	heights     map[*model.Executor]int     // see heightOf
+	fitsIfEmpty map[shape]bool                  // see fitsEmptyCluster
+	headrooms   map[int]*scheduler.Headroom     // by the priority of the claimant
+	newestFirst []*model.Executor               // all processes; see borrowersOf
+	heights     map[*model.Executor]int         // see heightOf
+	holders     map[model.WorkerID][]*model.Job // see holdersOn
+	toOverbook  map[overbookKey][]*worker       // see holdOnBusyCores
 	unions      unionCache
 }
 
@@ -52,6 +64,9 @@ func NewSearch(v View, opt Options) *Search {
 		largestSparkJob: make(map[model.Tenant]int),
 		hasClaim:        make(map[model.JobID]bool),
 		isVictim:        make(map[*model.Executor]bool),
+		isStopped:       make(map[*model.Executor]bool),
+		claimedDrivers:  claimedDrivers{coresOn: make(map[model.WorkerID]int)},
+		toOverbook:      make(map[overbookKey][]*worker),
 		progress:        make(map[progressKey]*progress),
 		fitsIfEmpty:     make(map[shape]bool),
 		headrooms:       make(map[int]*scheduler.Headroom),
@@ -61,7 +76,9 @@ func NewSearch(v View, opt Options) *Search {
 	s.admission = scheduler.NewAdmission(v, s.trial.Levels)
 	v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
 		s.workers = append(s.workers, worker{Worker: w, capacity: w.Offer.Amount()})
-		if v.Room(w.ID).Cores > 0 {
+		cores := v.Room(w.ID).Cores
+		s.hasOverbooking = s.hasOverbooking || cores < 0
+		if cores > 0 {
 			s.withRoom = append(s.withRoom, w.ID)
 		}
 		return true
@@ -80,6 +97,13 @@ func (s *Search) For(job *model.Job, profile int) (victims []*model.Executor, ok
 
 // Trial returns the cluster as the search sees it. The caller must not apply claims to it.
 func (s *Search) Trial() *fairshare.Trial { return s.trial }
+
+// wakeAtTick asks for a wave at a tick, unless that has passed.
+func (s *Search) wakeAtTick(tick int64) {
+	if tick > s.v.Tick() {
+		s.wakeAt = sooner(s.wakeAt, tick)
+	}
+}
 
 func (s *Search) queueOf(job *model.Job) model.Queue { return s.settings.Queue(job.Spec.QueueName()) }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
-// onePreemptionMs is how long a second user waits for a hold: preempt_after, and a step to notice the wait.
+// onePreemptionMs is how long a second user waits for a hold if no memory is free: preempt_after, and a step to notice the wait.
 const onePreemptionMs = 6000
 
 // randomTeam returns 1 to 10 workers of 4 to 64 cores, which are alike or mixed. Small clusters are the hard ones, and
@@ -29,7 +29,11 @@ func randomTeam(s *cluster) *team {
 
 func (tm *team) startAtRandom(users int) *sparkJob {
 	job := longJob(fmt.Sprint("user", tm.rnd.IntN(users)))
-	job.tasks = pickOf(tm.cluster, 1, 8, endless, endless)
+	if few := pickOf(tm.cluster, 1, 8, 0, 0); few > 0 {
+		job.tasks, job.taskSeconds = few, 100*endless
+	} else {
+		job.taskSeconds, job.uneven = pickOf[int64](tm.cluster, 20, 300, 3600), true
+	}
 	job.mode = pickOf(tm.cluster, clusterMode, clusterMode, clusterMode, clientMode, notebook)
 	if slices.ContainsFunc(tm.jobs, func(o *sparkJob) bool { return o.user == job.user && o.mode == notebook && job.mode == notebook }) {
 		job.mode = clusterMode
@@ -104,14 +108,27 @@ func (tm *team) checkPromises() {
 	}
 }
 
-// rest runs until nothing has been preempted, held or registered for a while.
+// rest runs until nothing has been preempted, paused, held or registered for longer than a patient job waits.
 func (tm *team) rest() {
-	began := tm.tick
-	for before := ""; before != fmt.Sprint(tm.state(), tm.victims) || len(tm.v().At(tm.tick).Holders()) > 0; {
-		before = fmt.Sprint(tm.state(), tm.victims)
-		tm.run(11)
-		if tm.tick-began > 300_000 {
-			tm.t.Fatalf("preemption has not stopped after %d victims: %s", tm.victims, tm.state())
+	tm.t.Helper()
+	began, activeAt, stepMs := tm.tick, tm.tick, tm.stepMs
+	defer func() { tm.stepMs = stepMs }()
+	for last, changedAt := "", tm.tick; tm.tick-changedAt < tm.v().Settings().ShareAfterMs()+45_000; tm.run(1) {
+		now := fmt.Sprint(tm.state(), tm.victims)
+		isPaused := slices.ContainsFunc(slices.Collect(tm.v().AllExecutors), (*model.Executor).Paused)
+		hasHolds := len(tm.v().At(tm.tick).Holders()) > 0
+		if now != last || hasHolds {
+			activeAt = tm.tick
+		}
+		if activeAt == tm.tick || isPaused {
+			last, changedAt = now, tm.tick
+		}
+		tm.stepMs = stepMs
+		if tm.tick-activeAt > 2*onePreemptionMs { // there is only time to pass
+			tm.stepMs = 30_000
+		}
+		if tm.tick-began > 3*3600_000 {
+			tm.t.Fatalf("preemption has not stopped after %d victims: %s\n%s", tm.victims, tm.state(), tm.layout())
 		}
 	}
 }
@@ -219,7 +236,8 @@ func TestSharing_OneUsersLargeJobs(t *testing.T) {
 	tm.victimCores = 0
 	tm.start(longJob("ann"))
 	tm.run(120)
-	if tm.victimCores > 52+6*4 { // its share, and one executor that is split for each other job and for its driver
+	lostTasks := func(job *sparkJob) bool { return job.lostTasks > 0 }
+	if tm.victimCores > 2*53 || slices.ContainsFunc(tm.jobs, lostTasks) { // its share, and the splits and merges
 		t.Errorf("a sixth job has preempted %d cores: %s", tm.victimCores, tm.state())
 	}
 }
@@ -229,9 +247,9 @@ func TestSharing_JobsOfDifferentSizes(t *testing.T) {
 	for _, tc := range []struct{ first, second, want string }{
 		{"spark.executor.cores=4", "", "ann:12 ann:10"},
 		{"", "spark.executor.cores=4", "ann:14 ann:8"},
-		{"spark.executor.cores=4", "spark.executor.cores=2", "ann:12 ann:10"},
+		{"spark.executor.cores=4", "spark.executor.cores=2", "ann:12 ann:12"},
 		{"spark.executor.memory=4g", "", "ann:11 ann:11"},
-		{"", "spark.task.cpus=2", "ann:12 ann:10"},
+		{"", "spark.task.cpus=2", "ann:10 ann:12"},
 	} {
 		t.Run(tc.first+","+tc.second, func(t *testing.T) {
 			t.Parallel()
@@ -281,7 +299,7 @@ func TestSharing_BackfillBesideAnotherUser(t *testing.T) {
 	}
 	tm.settles("bob:11" + strings.Repeat(" ann:1", 6) + strings.Repeat(" ann:waits", 24))
 	tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1})
-	tm.settles("bob:9" + strings.Repeat(" ann:1", 6) + strings.Repeat(" ann:waits", 24) + " ann:1")
+	tm.settles("bob:11" + strings.Repeat(" ann:1", 6) + strings.Repeat(" ann:waits", 24) + " ann:1")
 	tm.stop(tm.jobs[1])
 	tm.settles("bob:11" + strings.Repeat(" ann:1", 5) + strings.Repeat(" ann:waits", 24) + " ann:1")
 }
@@ -294,7 +312,7 @@ func TestSharing_NotebookStartsBesideItsOwnersBackfill(t *testing.T) {
 	}
 	tm.run(120)
 	book := tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: 1})
-	tm.settles(strings.Repeat("ann:1 ", 10) + "ann:0 ann:0 ann:waits ann:1")
+	tm.settles(strings.Repeat("ann:1 ", 12) + "ann:waits ann:1")
 	tm.stop(book)
 	tm.settles(strings.Repeat("ann:1 ", 12) + "ann:waits")
 }
@@ -339,10 +357,10 @@ func TestSharing_StreamRestartsAfterItsLevelHasFallen(t *testing.T) {
 	tm.run(60)
 	tm.start(longJob("bob"))
 	tm.start(longJob("cy"))
-	const shared = "ann:1 ann:1 ann:1 ann:1 ann:1 bob:6 cy:6"
-	tm.settles(shared)
+	tm.settles("ann:1 ann:1 ann:1 ann:1 ann:1 bob:6 cy:6")
 	tm.crash(tm.jobs[0])
-	tm.settles(shared)
+	// The others have grown to their level of 8 meanwhile. They keep it, so the stream's two cores stay overbooked.
+	tm.settles("ann:1 ann:1 ann:1 ann:1 ann:1 bob:7 cy:7")
 }
 
 func TestSharing_StreamRestartsBesideItsOwnersBackfill(t *testing.T) {
@@ -354,7 +372,7 @@ func TestSharing_StreamRestartsBesideItsOwnersBackfill(t *testing.T) {
 	}
 	tm.run(120)
 	tm.crash(stream)
-	tm.settles(strings.Repeat("ann:1 ", 11) + "ann:0 ann:0 ann:waits")
+	tm.settles(strings.Repeat("ann:1 ", 12) + "ann:waits ann:waits")
 }
 
 func TestSharing_RetriesStartNoFurtherDrivers(t *testing.T) {
@@ -367,9 +385,10 @@ func TestSharing_RetriesStartNoFurtherDrivers(t *testing.T) {
 	for _, job := range tm.jobs[:12] {
 		tm.crash(job)
 	}
-	tm.run(120)
-	if ann := tm.totals()["ann"]; ann.drivers != 12 || ann.executorCores != 12 {
-		t.Errorf("ann has %+v, want 12 drivers with a core each", ann)
+	tm.rest()
+	withoutExecutor := func(job *sparkJob) bool { return job.app != "" && tm.cores(job) == 0 }
+	if ann := tm.totals()["ann"]; ann.drivers != 12 || slices.ContainsFunc(tm.jobs, withoutExecutor) {
+		t.Errorf("ann has %+v, want 12 drivers with an executor each", ann)
 	}
 }
 
@@ -436,11 +455,12 @@ func TestSharing_BarrierStageIsTheLastChoice(t *testing.T) {
 	anns := tm.startClient("ann", "")
 	tm.run(30)
 	tm.startClient("bob", "")
-	tm.run(90)
+	tm.rest()
 	tm.setInBarrier(anns, true)
-	tm.start(sparkJob{user: "cy", tasks: 1, taskSeconds: 5})
+	annHad, bobHad := tm.cores(anns), tm.cores(tm.jobs[1])
+	tm.start(sparkJob{user: "cy", tasks: 1, taskSeconds: 5, conf: "spark.driver.memory=9g"}) // more than is free
 	tm.run(8)
-	if got, want := tm.cores(anns), 12; got != want || tm.cores(tm.jobs[1]) == 12 {
+	if tm.cores(anns) != annHad || tm.cores(tm.jobs[1]) >= bobHad {
 		t.Errorf("cy's driver should have taken a core from bob: %s", tm.state())
 	}
 }
@@ -471,7 +491,7 @@ func TestSharing_JobWithMuchMemoryRegainsItsCores(t *testing.T) {
 	t.Parallel()
 	for _, conf := range []string{"spark.executor.memory=16g", "spark.executor.memory=24g", "spark.executor.memoryOverhead=6g"} {
 		tm := smallTeam(t)
-		tm.start(sparkJob{user: "ann", tasks: endless, taskSeconds: endless, conf: conf})
+		tm.start(sparkJob{user: "ann", tasks: endless, taskSeconds: 120, conf: conf})
 		tm.run(60)
 		alone := tm.state()
 		for i := range 6 {
@@ -489,20 +509,22 @@ func TestSharing_AnotherUserArrivesDuringABackfill(t *testing.T) {
 	for range 30 {
 		tm.start(sparkJob{user: "ann", tasks: 60, taskSeconds: 5})
 	}
-	tm.settles(strings.Repeat("ann:1 ", 12) + strings.Repeat("ann:waits ", 17) + "ann:waits")
+	tm.run(120)
+	if drivers := tm.v().At(tm.tick).PlacedDrivers(); drivers != 12 {
+		t.Errorf("got %d drivers, want 12: %s", drivers, tm.state())
+	}
 	bob := tm.start(longJob("bob"))
 	for _, want := range []struct {
 		afterSeconds int64
 		cores        int
-	}{{90, 6}, {300, 11}, {1800, 23}} {
+	}{{30, 6}, {360, 11}, {1800, 23}} {
 		tm.run(want.afterSeconds)
-		if tm.cores(bob) != want.cores {
-			t.Errorf("after %d s more, bob should have %d cores: %s", want.afterSeconds, want.cores, tm.state())
+		if tm.cores(bob) < want.cores {
+			t.Errorf("after %d s more, bob should have %d cores: %s on %s", want.afterSeconds, want.cores, tm.state(), tm.layout())
 		}
 	}
 }
 
-// If the victims were spread over all executors, no task of ten minutes would ever finish.
 func TestSharing_LongTasksSurviveASmallJobEveryMinute(t *testing.T) {
 	t.Parallel()
 	testtier.Long(t)
@@ -512,6 +534,10 @@ func TestSharing_LongTasksSurviveASmallJobEveryMinute(t *testing.T) {
 			for _, user := range users {
 				tm.start(sparkJob{user: user, tasks: endless, taskSeconds: 600})
 			}
+			tm.rest()
+			for _, job := range tm.jobs {
+				job.tasks = endless
+			}
 			for range 32 {
 				tm.run(60)
 				tm.start(sparkJob{user: visitor, tasks: 1, taskSeconds: 5})
@@ -520,8 +546,7 @@ func TestSharing_LongTasksSurviveASmallJobEveryMinute(t *testing.T) {
 			for _, job := range tm.jobs[:len(users)] {
 				finished += endless - job.tasks
 			}
-			// The small job needs five cores, and each other core has time for three tasks.
-			if possible := 3 * (24 - len(users) - 5); 5*finished < 4*possible {
+			if possible := 3 * (24 - len(users)); finished < possible { // each core has time for three tasks
 				t.Errorf("%v beside %s: %d tasks have finished, of %d", users, visitor, finished, possible)
 			}
 		}
@@ -578,23 +603,29 @@ func TestSharing_DriversDoNotCountOnAQueueThatIsNotPreemptible(t *testing.T) {
 	tm.settles("ann:1 ann:1 ann:1 ann:waits ann:waits ann:waits")
 }
 
-func TestSharing_BusyNotebookIsTheLastToPause(t *testing.T) {
+// Jobs pause only if the memory is full too, and a stream never does.
+func TestSharing_NewestJobPausesForANotebook(t *testing.T) {
 	t.Parallel()
-	tm := newTeam(newCluster(t), 4096, 6)
-	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
-	tm.start(longJob("ann"))
-	tm.start(longJob("ann"))
-	tm.settles("ann:1 ann:1 ann:1")
-	tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: endless})
-	tm.settles("ann:0 ann:1 ann:0 ann:1")
+	for perCoreMiB, want := range map[int64]string{4096: "ann:1 ann:1 ann:1 ann:1", 1792: "ann:1 ann:0 ann:1 ann:1"} {
+		tm := newTeam(newCluster(t), perCoreMiB, 6)
+		tm.start(longJob("ann"))
+		tm.start(longJob("ann"))
+		tm.rest()
+		tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
+		tm.settles("ann:1 ann:1 ann:1")
+		tm.start(sparkJob{user: "ann", mode: notebook, tasks: 1, taskSeconds: endless})
+		tm.settles(want)
+	}
 }
 
-func TestSharing_JobEndsBesideAStreamWithinALimit(t *testing.T) {
+func TestSharing_JobWaitsBesideAStreamThatFillsALimit(t *testing.T) {
 	t.Parallel()
 	tm := smallTeam(t)
 	tm.must(setting("user_cores", "3"))
 	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: endless, conf: "spark.driver.supervise=true"})
 	tm.settles("ann:2")
 	tm.start(sparkJob{user: "ann", tasks: 1, taskSeconds: 5})
-	tm.settles("ann:2")
+	tm.settles("ann:2 ann:waits")
+	tm.must(setting("user_cores", "4"))
+	tm.settles("ann:2") // the job has run, and the stream needs no more
 }

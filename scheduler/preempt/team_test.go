@@ -1,8 +1,8 @@
 package preempt_test
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -31,20 +31,28 @@ const (
 const endless = 100_000
 
 // sparkJob behaves like a driver with dynamic allocation. It asks for one executor, and once that runs, for a core for
-// each of its tasks. It loses the tasks of an executor as soon as that is preempted.
+// each of its tasks. It gives a paused executor no tasks, and loses those of an executor as soon as that is preempted.
 type sparkJob struct {
 	user        string
 	mode        deployMode
 	tasks       int // unfinished. A notebook stays when it has none
 	taskSeconds int64
 	conf        string // NAME=VALUE
+	uneven      bool   // each task takes between a second and taskSeconds
+	keeps       model.Keeps
 
 	size        model.Profile
 	driver, app model.JobID
-	taskEnds    map[model.ExecutorID][]int64 // ticks
+	running     map[model.ExecutorID][]task
 	// The ticks of its registration, and of its first executor or hold.
 	registered, served int64
+	lostTasks          int
+	// lostEarly counts the lost tasks whose executor was not paused for TaskGraceMs.
+	lostEarly int
+	pausedAt  map[model.ExecutorID]int64
 }
+
+type task struct{ startTick, endTick int64 }
 
 // newTeam registers a worker for each number of cores.
 func newTeam(s *cluster, perCoreMiB int64, cores ...int) *team {
@@ -59,11 +67,12 @@ func newTeam(s *cluster, perCoreMiB int64, cores ...int) *team {
 	return &team{cluster: s}
 }
 
-func longJob(user string) sparkJob { return sparkJob{user: user, tasks: endless, taskSeconds: endless} }
+func longJob(user string) sparkJob { return sparkJob{user: user, tasks: 10 * endless, taskSeconds: 20} }
 
 func (tm *team) start(job sparkJob) *sparkJob {
 	request := submit.Request{Resource: "job.py", Properties: map[string]string{}}
-	if name, value, ok := strings.Cut(job.conf, "="); ok {
+	for property := range strings.FieldsSeq(job.conf) {
+		name, value, _ := strings.Cut(property, "=")
 		request.Properties[name] = value
 	}
 	spec, err := request.Spec([]string{"master:7077"})
@@ -93,6 +102,7 @@ func (tm *team) start(job sparkJob) *sparkJob {
 func (tm *team) register(job *sparkJob) {
 	spec := sparkSpec()
 	spec.Profile, spec.Executors, spec.Spark.Identity = job.size, 1, fmt.Sprint(tm.entries)
+	spec.Spark.JavaOpts = []string{model.PausesOption}
 	if job.mode != clientMode {
 		spec.Driver, spec.Attempt = job.driver, tm.job(job.driver).Attempt
 	}
@@ -136,22 +146,47 @@ func (tm *team) drive(job *sparkJob) {
 }
 
 func (tm *team) runTasks(job *sparkJob) {
-	slots, running, ends := map[model.ExecutorID]int{}, 0, map[model.ExecutorID][]int64{}
+	var executors []*model.Executor
+	running, tasks, pausedAt := 0, map[model.ExecutorID][]task{}, map[model.ExecutorID]int64{}
 	tm.v().Executors(job.app, func(e *model.Executor) bool {
-		if e.State == model.ExecutorRunning {
-			slots[e.ID] = e.Cores
-			ends[e.ID] = slices.DeleteFunc(job.taskEnds[e.ID], func(end int64) bool { return end <= tm.tick })
-			job.tasks -= len(job.taskEnds[e.ID]) - len(ends[e.ID])
-			running += len(ends[e.ID])
+		if e.State == model.ExecutorRunning || tm.handsOver(e) {
+			executors = append(executors, e)
+			tasks[e.ID] = slices.DeleteFunc(job.running[e.ID], func(t task) bool { return t.endTick <= tm.tick })
+			job.tasks -= len(job.running[e.ID]) - len(tasks[e.ID])
+			running += len(tasks[e.ID])
+			pausedAt[e.ID] = e.PausedTick
+			delete(job.running, e.ID)
 		}
 		return true
 	})
-	for _, id := range slices.Sorted(maps.Keys(slots)) {
-		for ; len(ends[id]) < slots[id] && running < job.tasks; running++ {
-			ends[id] = append(ends[id], tm.tick+1000*job.taskSeconds)
+	for id, lost := range job.running {
+		job.lostTasks += len(lost)
+		if since := job.pausedAt[id]; since == 0 || tm.tick < since+tm.v().Settings().TaskGraceMs() {
+			job.lostEarly += len(lost)
 		}
 	}
-	job.taskEnds = ends
+	report := targets(job.app, 0, int32(tm.job(job.app).Targets[0]))
+	for _, e := range executors {
+		for ; !e.Paused() && len(tasks[e.ID]) < e.Cores && running < job.tasks; running++ {
+			seconds := job.taskSeconds
+			if job.uneven {
+				seconds = 1 + tm.rnd.Int64N(seconds)
+			}
+			tasks[e.ID] = append(tasks[e.ID], task{tm.tick, tm.tick + 1000*seconds})
+		}
+		keeps := job.keeps
+		if len(tasks[e.ID]) > 0 && tm.tick-tasks[e.ID][0].startTick > 300_000 {
+			keeps = cmp.Or(keeps, model.KeepsData)
+		}
+		if idle := e.Paused() && len(tasks[e.ID]) == 0; idle != e.Idle || keeps != e.Keeps {
+			activity := &replogv1.Activity{Executor: int32(e.ID), Idle: idle, Keeps: string(keeps)}
+			report.GetSetTargets().Activities = append(report.GetSetTargets().Activities, activity)
+		}
+	}
+	if len(report.GetSetTargets().GetActivities()) > 0 {
+		tm.must(report)
+	}
+	job.running, job.pausedAt = tasks, pausedAt
 }
 
 func (tm *team) stop(job *sparkJob) {
@@ -167,7 +202,7 @@ func (tm *team) stop(job *sparkJob) {
 func (tm *team) crash(job *sparkJob) {
 	attempt, _ := tm.v().Attempt(tm.job(job.driver))
 	tm.report(string(attempt.Worker), ended(job.driver, int(attempt.ID), model.ExecutorFailed, model.CauseApp, 1, 0))
-	job.app = ""
+	job.app, job.running = "", nil
 	tm.pass()
 }
 
@@ -192,11 +227,31 @@ func (tm *team) state() string {
 	return strings.Join(parts, " ")
 }
 
-// settles runs for two minutes, and compares the state.
+// settles runs until the state has stayed the same for a while, and compares it.
 func (tm *team) settles(want string) {
 	tm.t.Helper()
-	tm.run(120)
+	tm.rest()
 	if got := tm.state(); got != want {
-		tm.t.Errorf("got %q, want %q", got, want)
+		tm.t.Errorf("got %q, want %q, on %s", got, want, tm.layout())
 	}
+}
+
+// layout lists the cores of each worker's executors, each after its job's position. A paused one has a "p".
+func (tm *team) layout() string {
+	var text strings.Builder
+	for w := range tm.v().Workers {
+		fmt.Fprintf(&text, "%s:", w.ID)
+		tm.v().WorkerExecutors(w.ID, func(e *model.Executor) bool {
+			i := slices.IndexFunc(tm.jobs, func(job *sparkJob) bool { return job.app == e.Job })
+			if i >= 0 && e.State.Live() {
+				fmt.Fprintf(&text, " %c%d", 'a'+i, e.Cores)
+			}
+			if e.Paused() {
+				text.WriteString("p")
+			}
+			return true
+		})
+		text.WriteString("; ")
+	}
+	return text.String()
 }

@@ -46,6 +46,7 @@ func (s *Search) listVictimTenants() (tenants []*victimTenant) {
 	s.v.ActiveApps(func(app *model.Job) bool {
 		if app.IsSparkApp() {
 			s.largestSparkJob[app.Tenant()] = max(s.largestSparkJob[app.Tenant()], model.CoresWithHolds(app))
+			s.sparkApps = append(s.sparkApps, app.ID)
 		}
 		for profile := range app.Live {
 			loss := app.Profiles[profile]

@@ -62,6 +62,9 @@ func (s *Search) canBeVictim(req *request, process *model.Executor) bool {
 	if req.spares != nil && req.spares(process) {
 		return false
 	}
+	if s.awaitsTasksOf(req, process) {
+		return false
+	}
 	return !s.isVictim[process] && !req.earlier.isVictim[process] && s.trial.Eligible(&req.Demand, process)
 }
 

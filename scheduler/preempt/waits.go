@@ -57,6 +57,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 		p.waitCounts = nil
 		p.Closed = nil
 		p.Levels = nil
+		p.unsettled = false
 		return
 	}
 	if p.waits == nil || changed.All {
@@ -77,6 +78,7 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 	if p.waits == nil {
 		p.waits = make(map[model.JobID]*wait)
 		p.waitCounts = make(map[model.Tenant]int)
+		p.unsettled = true // an earlier leader may have paused executors
 	}
 	p.fullReads++
 	visitContenders(v, func(job *model.Job) { p.observeJob(v, job, settings) })
@@ -94,6 +96,7 @@ func (p *Planner) observeAll(v View, settings model.Settings) {
 // releases only the reservations of waits. With holds there is nothing to release: the job is
 // about to be placed, and that ends the reservation.
 func (p *Planner) observeJob(v View, job *model.Job, settings model.Settings) {
+	p.unsettled = p.unsettled || hasSmallExecutors(job)
 	unusedReservation := job.ReservedTick > 0 && len(job.Holds) == 0
 	for profile := range job.Profiles {
 		demand := fairshare.DemandOf(job, profile, settings)
@@ -117,6 +120,9 @@ func (p *Planner) noteWait(v View, job *model.Job, demand fairshare.Demand) {
 		w = &wait{id: demand.Claimant, number: job.Number, tenant: demand.Tenant, since: v.Tick()}
 		w.spark, w.sparkApp, w.notebook = demand.Spark, job.IsSparkApp(), job.IsNotebook()
 		p.waits[w.id] = w
+		if demand.Spark && demand.CannotRun {
+			p.hasNewStart = true
+		}
 		p.waitCounts[w.tenant]++
 	}
 	w.seenInRead = p.fullReads
@@ -151,9 +157,12 @@ func (p *Planner) withReservation() (ids []model.JobID) {
 	return ids
 }
 
-// dueWaits returns, by tenant, the waits that have lasted for preempt_after and so may claim now.
-// nextDueAt is the tick at which the next of the others may, or 0.
-func (p *Planner) dueWaits(v View, settings model.Settings) (due map[model.Tenant][]*wait, nextDueAt int64) {
+// dueWaits returns, by tenant, the waits that have lasted for preempt_after and so may claim now. mayOverbook has the
+// Spark jobs among them, and those that have no process, however short their wait is. nextDueAt is the tick at which
+// the next wait is due, or 0.
+func (p *Planner) dueWaits(
+	v View, settings model.Settings,
+) (due map[model.Tenant][]*wait, mayOverbook []*wait, nextDueAt int64) {
 	couldGain := p.tenantsThatCouldGain(v, settings)
 	due = make(map[model.Tenant][]*wait)
 	for _, w := range p.waits {
@@ -161,13 +170,18 @@ func (p *Planner) dueWaits(v View, settings model.Settings) (due map[model.Tenan
 			continue
 		}
 		dueAt := max(w.since+settings.PreemptAfterMs, w.notBefore)
-		if dueAt <= v.Tick() {
+		isDue := dueAt <= v.Tick()
+		if isDue {
 			due[w.tenant] = append(due[w.tenant], w)
 		} else {
 			nextDueAt = sooner(nextDueAt, dueAt)
 		}
+		hasWaitedEnough := isDue || w.cannotRun
+		if w.spark && hasWaitedEnough {
+			mayOverbook = append(mayOverbook, w)
+		}
 	}
-	return due, nextDueAt
+	return due, mayOverbook, nextDueAt
 }
 
 // tenantsThatCouldGain reports for each waiting tenant whether a search is worthwhile. If Ann runs

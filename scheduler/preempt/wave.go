@@ -18,6 +18,8 @@ const maxSteps = 1 << 17
 // visitsPerStep is how many workers or processes a search can look at in the time of one step.
 const visitsPerStep = 8
 
+func (s *Search) resetSteps() { s.trial.Steps, s.visits = 0, 0 }
+
 func (s *Search) outOfSteps() bool { return s.trial.Steps+s.visits/visitsPerStep > maxSteps }
 
 // backlog is the work of one tenant for which a wave has yet to search. The first wait is next.
@@ -36,7 +38,6 @@ type backlog struct {
 // finished is false if it ran out of steps. The next wave then continues with the waits that are not
 // marked as searched.
 func (s *Search) planWave(due map[model.Tenant][]*wait) (wave []model.Claim, finished bool) {
-	s.visits = 0 // Review repeats all of its visits in each wave, so they must not use up the steps
 	backlogs := s.backlogsOf(due)
 	holds := 0
 	for len(backlogs) > 0 {
@@ -169,7 +170,15 @@ func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
 	job := s.trial.Job(id) // with the holds that it has gained in this wave
 	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {
 		req := s.claimableRequest(job, profile)
-		found, ok := s.find(&req)
+		req.patient = req.MaxProcesses > 0 && IsPatient(job, profile)
+		if req.patient {
+			until := PatientUntil(s.v, id)
+			req.isNew = s.v.Tick() < until
+			s.wakeAtTick(until)
+		} else if s.stage != readyVictims {
+			continue
+		}
+		found, ok := s.findEndingOverbooking(&req)
 		if !ok {
 			continue
 		}
@@ -181,17 +190,42 @@ func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
 	return model.Claim{}, false
 }
 
+// findEndingOverbooking is find. For a patient request, it prefers victims that also end the overbooking of their
+// worker, because another executor would otherwise be restarted for that. Other claims take only what they need, since
+// their victims lose tasks.
+func (s *Search) findEndingOverbooking(req *request) (draft, bool) {
+	if req.patient && s.hasOverbooking {
+		ending := *req
+		ending.EndsOverbooking = true
+		if found, ok := s.find(&ending); ok {
+			*req = ending
+			return found, true
+		}
+	}
+	return s.find(req)
+}
+
 // accept makes a draft part of the wave, so that later claims see its holds and cannot choose its victims
 // again. It returns the claim for the FSM.
 func (s *Search) accept(req *request, found draft) model.Claim {
+	claim := model.Claim{Claimant: req.Claimant, Holds: found.holds}
+	victimsOfJob := make(map[model.JobID]int)
+	for _, victim := range found.victims {
+		victimsOfJob[victim.Job]++
+	}
+	for _, victim := range found.victims {
+		samePriority := s.queueOf(s.trial.Job(victim.Job)).Priority == s.settings.Queue(req.Tenant.Queue).Priority
+		isStream := s.trial.NeedsHandover(victim, victimsOfJob[victim.Job])
+		handover := samePriority && isStream && s.trial.HasMemoryForHandover(victim)
+		claim.Victims = append(claim.Victims, model.Victim{Ref: victim.Ref(), Handover: handover})
+		s.isVictim[victim], s.isStopped[victim] = true, s.stage == readyVictims
+		s.withRoom = append(s.withRoom, victim.Worker) // the victim may free more than the claim needs
+		if s.stage != readyVictims && victim.State.Live() {
+			s.wantPaused(victim, req.Claimant)
+		}
+	}
 	effect := s.trial.Apply(&req.Demand, found.holds, found.victims)
 	s.hasClaim[req.Claimant] = true
-	claim := model.Claim{Claimant: req.Claimant, Holds: found.holds}
-	for _, victim := range found.victims {
-		claim.Victims = append(claim.Victims, model.Victim{Ref: victim.Ref()})
-		s.isVictim[victim] = true
-		s.withRoom = append(s.withRoom, victim.Worker) // the victim may free more than the claim needs
-	}
 	for _, replacement := range effect.Replacements {
 		i := slices.Index(found.victims, replacement.Victim)
 		claim.Victims[i].ReturnedCores = replacement.Hold.Cores

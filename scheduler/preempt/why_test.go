@@ -65,6 +65,7 @@ var whyCodes = map[api.WhyCode]blocking{
 	// These describe processes that were placed earlier.
 	api.WhyStarting:          blocksNothing,
 	api.WhyEnding:            blocksNothing,
+	api.WhyPaused:            blocksNothing,
 	api.WhyBorrowing:         blocksNothing,
 	api.WhyDriverUnreachable: blocksNothing,
 	api.WhySparkRelease:      blocksNothing,

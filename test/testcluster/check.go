@@ -176,7 +176,7 @@ func (c *Cluster) served() error {
 	free := 0
 	v.Workers(func(w *model.Worker) bool {
 		if w.State == model.WorkerAlive {
-			free += w.Offer.Cores - v.Usage(w.ID).Cores
+			free += max(0, w.Offer.Cores-v.Usage(w.ID).Cores)
 		}
 		return true
 	})

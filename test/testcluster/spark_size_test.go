@@ -230,10 +230,10 @@ func TestSimSpark_BarrierReportOutlivesAFailover(t *testing.T) {
 				t.Errorf("%s: got the ack %t and InBarrier %t, want %t", id, acked, a.InBarrier, want)
 			}
 		}
-		send("hearth-barrier-started", true)
+		send("hearth-report barrier true false", true)
 		c.KillMaster(d.primary())
 		d.await(30*time.Second, "MasterChanged")
 		send("0", true)
-		send("hearth-barrier-ended", false)
+		send("hearth-report barrier false false", false)
 	})
 }

@@ -315,6 +315,30 @@ func TestSimSpark_DecommissionWaitsForReplacement(t *testing.T) {
 	})
 }
 
+func TestSimSpark_DrainPausesUntilHalfOfTheDeadline(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		sparkCluster(t, c)
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, JavaOpts: []string{model.PausesOption}}, c.Masters()...)
+		defer d.close()
+		app := d.awaitApp(time.Second)
+		e, _ := c.View().Executor(c.Running(app, 1, 5*time.Second)[0])
+		drain := api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{string(e.Worker)}}}
+		drain.Terms.DeadlineMs = 80_000
+		if _, err := c.Client().DrainWorkers(t.Context(), drain); err != nil {
+			t.Fatal(err)
+		}
+		d.await(20*time.Second, "String", "value", "0 drain false worker is draining\n")
+		c.KillMaster(d.primary())
+		d.await(15*time.Second, "MasterChanged")
+		d.askMaster(sparktest.KillExecutors(string(app), "hearth-report 0 true data"))
+		d.await(5*time.Second, "String", "value", "0 drain true worker is draining\n")
+		d.await(30*time.Second, "String", "value", "0 decommission true worker is draining\n")
+		if got := d.matching("ExecutorUpdated", "state", "DECOMMISSIONED"); len(got) > 0 {
+			t.Errorf("got %v, want only instructions", got)
+		}
+	})
+}
+
 // An idle notebook, and a stream that keeps up, ask for no executors although they use one.
 func TestSimSpark_DrainReplacesExecutorAboveTarget(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {

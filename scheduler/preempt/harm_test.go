@@ -1,0 +1,360 @@
+package preempt_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
+)
+
+// The tests in this file count what sharing costs the job that yields.
+
+func shortJob(user string) sparkJob { return sparkJob{user: user, tasks: 1, taskSeconds: 5} }
+
+func tasksOf(user string, seconds int64) sparkJob {
+	return sparkJob{user: user, tasks: endless, taskSeconds: seconds}
+}
+
+// finish runs until a job has ended, and returns how many seconds that took.
+func (tm *team) finish(job *sparkJob) int64 {
+	tm.t.Helper()
+	began := tm.tick
+	for slices.Contains(tm.jobs, job) {
+		tm.run(1)
+		if tm.tick-began > 3600_000 {
+			tm.t.Fatalf("the job of %s does not end: %s on %s", job.user, tm.state(), tm.layout())
+		}
+	}
+	return (tm.tick - began) / 1000
+}
+
+func (tm *team) paused() (cores int) {
+	for e := range tm.v().AllExecutors {
+		if e.Paused() {
+			cores += e.Cores
+		}
+	}
+	return cores
+}
+
+func TestHarm_ShortJobsDisturbNobody(t *testing.T) {
+	t.Parallel()
+	for _, cores := range [][]int{{9}, {8, 8}, {8, 8, 8}} {
+		for _, visitor := range []string{"ann", "bob"} {
+			tm := newTeam(newCluster(t), 4096, cores...)
+			idleSeconds := tm.finish(tm.start(shortJob(visitor)))
+			long := tm.start(tasksOf("ann", 120))
+			tm.run(30)
+			before := tm.layout()
+			for range 6 {
+				if took := tm.finish(tm.start(shortJob(visitor))); took > idleSeconds+2 {
+					t.Errorf("%v: the job of %s took %d s, and %d s on the idle cluster", cores, visitor, took, idleSeconds)
+				}
+				tm.run(30)
+			}
+			if tm.victims > 0 || long.lostTasks > 0 || tm.layout() != before {
+				t.Errorf("%v beside %s: %d victims and %d lost tasks; %s became %s", cores, visitor, tm.victims, long.lostTasks, before, tm.layout())
+			}
+		}
+	}
+}
+
+func TestHarm_LongCompetitorWaitsForTasksAndThenLeavesFullExecutors(t *testing.T) {
+	t.Parallel()
+	for _, competitor := range []string{"ann", "bob"} {
+		tm := smallTeam(t)
+		long := tm.start(tasksOf("ann", 540))
+		tm.run(30)
+		other := tm.start(tasksOf(competitor, 5))
+		tm.run(30)
+		if tm.cores(other) < 4 || tm.victims > 0 || tm.paused() > 0 {
+			t.Errorf("%s should grow in the free memory, and disturb nobody yet: %s", competitor, tm.layout())
+		}
+		tm.settles(fmt.Sprintf("ann:11 %s:11", competitor))
+		tm.stop(other)
+		long.taskSeconds = 120 // an executor with a task of over five minutes is not replaced
+		tm.run(540)
+		tm.settles("ann:23")
+		if got := strings.Count(tm.layout(), "a4"); got != 5 || long.lostTasks > 0 {
+			t.Errorf("beside %s, ann has lost %d tasks, and has %s", competitor, long.lostTasks, tm.layout())
+		}
+	}
+}
+
+func TestHarm_TasksGetTenMinutesAndNoMore(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	long := tm.start(tasksOf("ann", 1800))
+	tm.run(30)
+	other := tm.start(tasksOf("bob", 5))
+	tm.run(600)
+	if long.lostTasks > 0 || tm.paused() == 0 {
+		t.Errorf("ann has lost %d tasks early, on %s", long.lostTasks, tm.layout())
+	}
+	tm.failover() // the pauses and their age are replicated
+	tm.run(120)
+	if tm.cores(other) < 9 || long.lostEarly > 0 {
+		t.Errorf("got %s, and %d tasks lost without their grace", tm.state(), long.lostEarly)
+	}
+	tm.settles("ann:11 bob:11")
+}
+
+func TestHarm_PauseEndsWithItsReason(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*team, *sparkJob){
+		"the claimant leaves":   (*team).stop,
+		"policy=fifo":           func(tm *team, _ *sparkJob) { tm.must(setting(model.SettingPolicy, "fifo")) },
+		"a new leader finds it": func(tm *team, job *sparkJob) { tm.stop(job); tm.failover() },
+	} {
+		tm := smallTeam(t)
+		long := tm.start(tasksOf("ann", 540))
+		tm.run(30)
+		before := tm.layout()
+		other := tm.start(tasksOf("bob", 5))
+		tm.run(90)
+		if tm.paused() == 0 {
+			t.Fatalf("nothing is paused: %s", tm.layout())
+		}
+		end(tm, other)
+		tm.run(15)
+		if tm.paused() > 0 || tm.job(long.app).NextExecutor != 6 || tm.cores(long) != 23 {
+			t.Errorf("%s: %s became %s", name, before, tm.layout())
+		}
+	}
+}
+
+// Spark withdraws its request at the end of each stage.
+func TestHarm_JobWithShortStagesGetsItsShare(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	long := tm.start(sparkJob{user: "ann", tasks: endless, taskSeconds: 240, uneven: true})
+	tm.run(30)
+	other := tm.start(sparkJob{user: "bob", mode: notebook, taskSeconds: 5})
+	for range 20 {
+		other.tasks = 50
+		for other.tasks > 0 {
+			tm.run(1)
+		}
+		tm.run(2)
+	}
+	if tm.cores(other) < 10 || long.lostTasks > 0 {
+		t.Errorf("got %s, and %d lost tasks", tm.state(), long.lostTasks)
+	}
+}
+
+func TestHarm_WhatCannotProgressKeepsTheShortGrace(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*team) (started func() bool){
+		"no free memory": func(tm *team) func() bool {
+			job := tm.start(sparkJob{user: "bob", tasks: 1, taskSeconds: endless, conf: "spark.executor.memory=14g"})
+			return func() bool { return tm.cores(job) > 0 }
+		},
+		"a barrier stage": func(tm *team) func() bool {
+			job := tm.start(tasksOf("bob", endless))
+			tm.run(10)
+			report := targets(job.app, 0, int32(tm.job(job.app).Targets[0]))
+			report.GetSetTargets().SetInBarrier, report.GetSetTargets().AwaitsBarrier = true, true
+			tm.must(report)
+			return func() bool { return tm.cores(job) >= 10 }
+		},
+		"a batch job": func(tm *team) func() bool {
+			id := tm.must(fromUser("bob", submitJob(batchSpec(1, 1)))).Job
+			return func() bool { return tm.job(id).LiveCores > 0 }
+		},
+		"a higher priority": func(tm *team) func() bool {
+			tm.must(setting("queue.urgent.priority", "1"))
+			spec := inQueue(withCores(sparkSpec(), 4), "urgent")
+			spec.Executors = 3
+			id := tm.must(fromUser("bob", submitJob(spec))).Job
+			return func() bool { return tm.job(id).LiveCores == 12 }
+		},
+	} {
+		for _, competitors := range []int{0, 1} { // with one, executors are already paused
+			tm := smallTeam(t)
+			tm.start(tasksOf("ann", 540))
+			tm.run(30)
+			for range competitors {
+				tm.start(tasksOf("cy", 540))
+				tm.run(90)
+			}
+			started := start(tm)
+			tm.run(45)
+			isLarge := name == "a barrier stage" && competitors > 0 // it wants more than a third
+			if !started() && !isLarge {
+				t.Errorf("%s beside %d more jobs has not started: %s on %s", name, competitors, tm.state(), tm.layout())
+			}
+		}
+	}
+}
+
+func TestHarm_ExecutorWithDataIsNotMerged(t *testing.T) {
+	t.Parallel()
+	for keeps, wantMerged := range map[model.Keeps]bool{model.KeepsNothing: true, model.KeepsData: false, model.KeepsStream: false} {
+		tm := newTeam(newCluster(t), 4096, 8)
+		var others []model.JobID
+		for range 4 {
+			others = append(others, tm.must(submitJob(serviceSpec(1))).Job)
+		}
+		tm.run(2)
+		tm.start(sparkJob{user: "ann", mode: clientMode, tasks: endless, taskSeconds: 20, keeps: keeps})
+		for _, id := range others {
+			tm.run(15)
+			tm.must(killJob(id))
+		}
+		tm.settles("ann:8")
+		if merged := tm.layout() == "w1: a4 a4; "; merged != wantMerged {
+			t.Errorf("with %q: got %s", keeps, tm.layout())
+		}
+	}
+}
+
+// Each of Ann's scheduled runs used to stop her second stream.
+func TestHarm_StreamAlwaysHasAnExecutor(t *testing.T) {
+	t.Parallel()
+	for _, cores := range [][]int{{5}, {6}, {8}, {8, 8}} {
+		for _, stream := range []sparkJob{
+			{user: "ann", tasks: 4, taskSeconds: endless, conf: "spark.driver.supervise=true"},
+			{user: "ann", tasks: 4, taskSeconds: endless, keeps: model.KeepsStream},
+		} {
+			tm := newTeam(newCluster(t), 4096, cores...)
+			streams := []*sparkJob{tm.start(stream), tm.start(stream)}
+			tm.rest()
+			for _, user := range []string{"ann", "ann", "ann", "bob"} {
+				tm.start(longJob(user))
+				for range 150 {
+					tm.run(1)
+					if slices.ContainsFunc(streams, func(job *sparkJob) bool { return len(job.running) == 0 }) {
+						t.Fatalf("%v: a stream has no executor: %s on %s", cores, tm.state(), tm.layout())
+					}
+				}
+			}
+		}
+	}
+}
+
+// A task is lost only after its grace, or for a job that has no executor and finds no free memory.
+func TestHarm_RandomTeamsLoseTasksOnlyAsPromised(t *testing.T) {
+	t.Parallel()
+	var finished, lost, lostForStarts int
+	forSeeds(t, testtier.Size(6, 60), nil, func(s *cluster) {
+		s.stepMs = 5000
+		tm := newTeam(s, 4096, slices.Repeat([]int{pickOf(s, 8, 16)}, 1+s.rnd.IntN(3))...)
+		var all []*sparkJob
+		lostEarly := func() (n int) {
+			for _, job := range all {
+				n += job.lostEarly
+			}
+			return n
+		}
+		for range 8 {
+			seconds := pickOf[int64](s, 1, 5, 60, 240, 540, 1800, 3600)
+			job := sparkJob{user: pickOf(s, randomUsers...), tasks: pickOf(s, 1, 20, 200), taskSeconds: seconds, uneven: true}
+			finished += job.tasks
+			all = append(all, tm.start(job))
+			for range 1 + s.rnd.IntN(60) {
+				before, urgentVictims := lostEarly(), tm.urgentVictims
+				tm.run(5)
+				if tm.urgentVictims > urgentVictims {
+					lostForStarts += lostEarly() - before
+				} else if lostEarly() > before {
+					s.t.Fatalf("a task was lost without its grace: %s on %s", tm.state(), tm.layout())
+				}
+			}
+		}
+		for _, job := range all {
+			finished -= job.tasks
+			lost += job.lostTasks
+			if job.taskSeconds <= 540 && job.lostTasks > job.lostEarly {
+				s.t.Fatalf("tasks of at most %d s were lost after a pause", job.taskSeconds)
+			}
+		}
+	})
+	t.Logf("%d tasks have finished, and %d were lost, of which %d for a job without an executor", finished, lost, lostForStarts)
+}
+
+// A driver chooses its profiles and reports Keeps, so neither may protect all of its executors.
+func TestHarm_StreamKeepsOnlyOneExecutorWhateverItsProfiles(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, 8)
+	spec := sparkSpec()
+	spec.Executors, spec.Spark.JavaOpts = 1, []string{model.PausesOption}
+	anns := tm.must(submitJob(spec)).Job
+	request, report := targets(anns, 0, 1), targets(anns, 0, 1)
+	for id := range int32(8) {
+		activity := &replogv1.Activity{Executor: id, Keeps: string(model.KeepsStream)}
+		report.GetSetTargets().Activities = append(report.GetSetTargets().Activities, activity)
+		if id != model.ProfileDefault {
+			set := request.GetSetTargets()
+			set.Profiles = append(set.Profiles, &replogv1.NumberedProfile{Id: id, Profile: &replogv1.Profile{Cores: 1, MemoryMib: 512}})
+			set.Totals = append(set.Totals, &replogv1.ProfileCount{Id: id, Count: 1})
+		}
+	}
+	tm.must(request)
+	tm.run(10)
+	tm.must(report)
+	bens := tm.must(fromUser("ben", submitJob(batchSpec(4, 4)))).Job
+	tm.run(60)
+	if got := tm.job(bens).LiveCores; got != 4 {
+		t.Errorf("ben has %d cores and ann has %d, want 4 each", got, tm.job(anns).LiveCores)
+	}
+}
+
+// Anybody can call a job a stream, so streams beyond their owner's level must yield like other jobs.
+func TestHarm_StreamsDoNotKeepTheWholeCluster(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name     string
+		stream   sparkJob
+		count    int
+		wantBobs int
+	}{
+		{"large", sparkJob{mode: clientMode, keeps: model.KeepsStream, conf: "spark.executor.cores=8"}, 3, 8},
+		{"many", sparkJob{mode: clientMode, keeps: model.KeepsStream}, 24, 12},
+		{"supervised", sparkJob{conf: "spark.driver.supervise=true spark.executor.cores=7"}, 3, 7},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			tm := smallTeam(t)
+			tc.stream.user, tc.stream.tasks, tc.stream.taskSeconds = "ann", 8, endless
+			for range tc.count {
+				tm.start(tc.stream)
+			}
+			tm.run(60)
+			bobs := tm.must(fromUser("bob", submitJob(batchSpec(12, 12)))).Job
+			tm.run(120)
+			if got := tm.job(bobs).LiveCores; got < tc.wantBobs {
+				t.Errorf("bob has %d cores, want at least %d, on %s", got, tc.wantBobs, tm.layout())
+			}
+		})
+	}
+}
+
+// A gang cannot shrink, so an overbooking beside it would never end.
+func TestHarm_NoJobGrowsOnTheCoresOfAGang(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 8192, 8)
+	gang := batchSpec(8, 8)
+	gang.MinExecutors = 8
+	tm.must(submitJob(gang))
+	tm.run(30)
+	tm.start(sparkJob{user: "bob", mode: clientMode, tasks: 1, taskSeconds: endless, conf: "spark.executor.cores=1"})
+	tm.start(sparkJob{user: "cy", mode: clientMode, tasks: endless, taskSeconds: endless, conf: "spark.executor.cores=1"})
+	tm.run(120)
+	if got, want := tm.state(), "bob:1 cy:1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// On a worker this small, no second executor fits beside the stream's. The next job must not wait for ever.
+func TestHarm_StreamShrinksWithoutHandoverForAJobWithoutExecutor(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 8192, 2)
+	tm.start(sparkJob{user: "ann", mode: clientMode, tasks: 4, taskSeconds: endless, keeps: model.KeepsStream})
+	tm.settles("ann:2")
+	tm.start(sparkJob{user: "ann", mode: clientMode, tasks: endless, taskSeconds: endless})
+	tm.settles("ann:1 ann:1")
+}
