@@ -36,14 +36,14 @@ func (m *Manager) DriverSession(ctx context.Context, stream rpc.DriverSessionStr
 			m: m, stream: stream, hello: *up.Hello, cancel: cancel,
 			out:      make(chan wire.DriverDown, sessionOutbound),
 			confirms: make(chan []model.ExecutorID, sessionReports),
-			sent:     make(map[model.ExecutorID]uint64),
+			sent:     make(map[model.ExecutorID]sentExecutor),
 			hosts:    make(map[model.WorkerID]struct{}),
 		}
 		return ds.serve(ctx)
 	})
 }
 
-// driverSession is the leader's side of a driver session. sent holds the last change index sent for
+// driverSession is the leader's side of a driver session. sent holds what was last sent about
 // each executor and is owned by syncLoop.
 type driverSession struct {
 	m        *Manager
@@ -52,13 +52,19 @@ type driverSession struct {
 	cancel   context.CancelFunc
 	out      chan wire.DriverDown
 	confirms chan []model.ExecutorID
-	sent     map[model.ExecutorID]uint64
+	sent     map[model.ExecutorID]sentExecutor
 
 	attached atomic.Bool // false while a Spark gateway waits for its turn
 	resumed  bool        // the application may have had a session before
 	spark    bool        // the peer is a Spark gateway
 	// hosts holds the workers that have run a Spark application's executors. It is owned by syncLoop.
 	hosts map[model.WorkerID]struct{}
+}
+
+// sentExecutor holds the fields of a wire.DriverExecutor that show whether it has changed.
+type sentExecutor struct {
+	index   uint64
+	overdue bool
 }
 
 func (s *driverSession) serve(ctx context.Context) error {
@@ -206,8 +212,7 @@ func (s *driverSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 		Resumed:     s.resumed,
 	}
 	v.Executors(s.hello.App, func(e *model.Executor) bool {
-		s.sent[e.ID] = e.ChangeIndex
-		list.Executors = append(list.Executors, s.describe(v, e))
+		list.Executors = s.appendChanged(v, e, list.Executors)
 		return true
 	})
 	list.Executors = append(list.Executors, s.recentExits(v)...)
@@ -271,11 +276,13 @@ func (s *driverSession) diff(v *fsm.View, refs []model.ExecutorRef) (changes []w
 func (s *driverSession) appendChanged(
 	v *fsm.View, e *model.Executor, changes []wire.DriverExecutor,
 ) []wire.DriverExecutor {
-	if at, ok := s.sent[e.ID]; ok && at >= e.ChangeIndex {
+	last, ok := s.sent[e.ID]
+	if ok && last.index >= e.ChangeIndex && last.overdue == s.overdue(v, e) {
 		return changes
 	}
-	s.sent[e.ID] = e.ChangeIndex
-	return append(changes, s.describe(v, e))
+	d := s.describe(v, e)
+	s.sent[e.ID] = sentExecutor{d.Index, d.Overdue}
+	return append(changes, d)
 }
 
 // appendEnded appends a terminated executor and stops tracking it.
@@ -343,6 +350,7 @@ func (s *driverSession) describe(v *fsm.View, e *model.Executor) wire.DriverExec
 	}
 	if s.spark {
 		d.MemoryMiB -= v.OverheadMiB(e)
+		d.Paused, d.Idle, d.Overdue = e.PausedTick > 0, e.Idle, s.overdue(v, e)
 		s.describeForSpark(v, &d)
 	} else if w, ok := v.Worker(e.Worker); ok {
 		d.Host = w.Offer.Hostname

@@ -69,6 +69,27 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 	}
 }
 
+// overdue computes wire.DriverExecutor.Overdue. A victim is overdue immediately, or at the end of its handover. A
+// drained executor is overdue halfway to the drain's deadline, which leaves the other half for migrating its blocks.
+func (s *driverSession) overdue(v *fsm.View, e *model.Executor) bool {
+	if e.PreemptTick == 0 && e.State != model.ExecutorDecommissioning {
+		return false
+	}
+	a, ok := v.Job(e.Job)
+	if !ok || !a.CanPause() {
+		return false
+	}
+	now := s.m.Node.ClusterTick()
+	if e.PreemptTick > 0 {
+		return e.PreemptTick-now <= v.Settings().PreemptGraceMs
+	}
+	w, ok := v.Worker(e.Worker)
+	if !ok || w.Drain == nil || w.Drain.DeadlineTick == 0 {
+		return false
+	}
+	return now-w.Drain.SinceTick >= w.Drain.DeadlineTick-now
+}
+
 // announceStop marks the Spark executors and gang members of a stopping worker as KILLING. The
 // worker has already signalled them; see model.StopAnnounce.
 func (s *workerSession) announceStop(ctx context.Context) error {

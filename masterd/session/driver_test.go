@@ -35,7 +35,7 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 	defer unwatch()
 	changes.Drain(nil)
 	newSession := func() *driverSession {
-		return &driverSession{m: m, hello: wire.DriverHello{App: app.Job}, sent: map[model.ExecutorID]uint64{}}
+		return &driverSession{m: m, hello: wire.DriverHello{App: app.Job}, sent: map[model.ExecutorID]sentExecutor{}}
 	}
 	incremental, full := newSession(), newSession()
 	first := incremental.diffAll(m.View())
@@ -120,5 +120,19 @@ func TestDriverSession_RejectsClusterModeDriver(t *testing.T) {
 	s := &driverSession{m: m, hello: wire.DriverHello{App: driver}}
 	if err := s.serve(t.Context()); !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)
+	}
+}
+
+func TestDriverSession_VictimIsOverdueUnlessItHandsOver(t *testing.T) {
+	m, _ := runSparkExecutor(t, model.PausesOption)
+	var e model.Executor
+	m.View().AllExecutors(func(found *model.Executor) bool { e = *found; return false })
+	e.State = model.ExecutorDecommissioning
+	s := &driverSession{m: m}
+	for extraMs, want := range map[int64]bool{0: true, model.HandoverMs: false} {
+		e.PreemptTick = m.Node.ClusterTick() + m.View().Settings().PreemptGraceMs + extraMs
+		if got := s.overdue(m.View(), &e); got != want {
+			t.Errorf("with %d ms more grace: got %t, want %t", extraMs, got, want)
+		}
 	}
 }

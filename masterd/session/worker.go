@@ -74,7 +74,7 @@ type workerSession struct {
 type sentRequests struct {
 	launched, killed time.Time
 	locked           bool // the last launch request had a Python lock
-	// decommissioning is when the session first saw a Spark executor in that state, and
+	// decommissioning is when the sparkDecommissionGrace of a Spark executor started, and
 	// decommissioned is set once the request has been sent.
 	decommissioning time.Time
 	decommissioned  bool
@@ -496,7 +496,8 @@ func (o *syncPass) launchDue(e *model.Executor, had sentRequests) bool {
 }
 
 // sparkDecommissionGrace is how long a decommissioning Spark executor may finish its tasks if it will
-// not exit by itself. It includes up to 30 s before the driver stops sending it tasks.
+// not exit by itself. It includes up to 30 s before the driver stops sending it tasks. If the
+// driver can pause executors, it starts only once the executor is idle.
 const sparkDecommissionGrace = 90 * time.Second
 
 // decommission ends a drained Spark executor whose application has turned spark.decommission.enabled
@@ -506,7 +507,10 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 	if o.v.Policy(e.Job).Drain != model.DrainDecommission || e.PreemptTick > 0 {
 		return
 	}
-	if had.decommissioning.IsZero() {
+	// The request sends SIGPWR, after which a running task can neither cache nor return a large result.
+	a, ok := o.v.Job(e.Job)
+	finishesTasks := ok && a.CanPause() && !e.Idle
+	if had.decommissioning.IsZero() || finishesTasks {
 		had.decommissioning = o.now
 	}
 	if o.now.Sub(had.decommissioning) < sparkDecommissionGrace {

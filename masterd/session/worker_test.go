@@ -87,13 +87,13 @@ func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
 }
 
 // runSparkExecutor returns a manager with one running Spark executor, and a session of its worker.
-func runSparkExecutor(t *testing.T) (*Manager, *workerSession) {
+func runSparkExecutor(t *testing.T, javaOpts ...string) (*Manager, *workerSession) {
 	t.Helper()
 	m := newTestManager(t)
 	hello(t, m, 1)
 	spec := model.JobSpec{
 		Name: "job", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
-		DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one"},
+		DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one", JavaOpts: javaOpts},
 	}
 	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: &replogv1.SubmitJob{
 		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
@@ -132,6 +132,26 @@ func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
 		o.diffAll()
 		if len(o.list) != step.requests || s.mustPoll != step.polling || len(o.list) > 0 && !o.list[0].Kill.Decommission {
 			t.Errorf("got requests %+v and polling %v, want %+v", o.list, s.mustPoll, step)
+		}
+	}
+}
+
+// SIGPWR would make a running task fail when it stores a block.
+func TestWorkerSession_GraceOfPausedExecutorStartsWhenIdle(t *testing.T) {
+	m, s := runSparkExecutor(t, model.PausesOption)
+	var e model.Executor
+	m.View().AllExecutors(func(found *model.Executor) bool { e = *found; return false })
+	e.State = model.ExecutorDecommissioning
+	start := time.Now()
+	for _, step := range []struct {
+		after    time.Duration
+		idle     bool
+		requests int
+	}{{0, false, 0}, {time.Hour, false, 0}, {time.Hour + time.Second, true, 0}, {time.Hour + sparkDecommissionGrace, true, 1}} {
+		e.Idle = step.idle
+		o := syncPass{s: s, v: m.View(), worker: workerOf(t, m), now: start.Add(step.after)}
+		if o.request(&e); len(o.list) != step.requests {
+			t.Errorf("got the requests %+v, want %+v", o.list, step)
 		}
 	}
 }

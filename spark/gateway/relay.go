@@ -34,28 +34,35 @@ type relay struct {
 	executors map[model.ExecutorID]executor
 	// notices holds the decommission notices that are still to be sent.
 	notices map[model.ExecutorID]notice
-	due     <-chan time.Time // fires when decommission should be called again
+	due     <-chan time.Time // fires when update should be called again
+
+	canPause   bool // see model.Job.CanPause
+	instructed instructed
 }
 
 // notice tells a driver to stop using an executor. A drain sends it once, and a preemption repeats it
-// until the executor exits.
+// until the executor exits. For a driver that can pause, it is part of the instructions until then.
 type notice struct {
 	reason    string
-	due       time.Time // for a drain, the latest time
+	since     time.Time
+	repeat    time.Time // when a preemption's notice is due again
 	preempted bool
 }
 
 type executor struct {
 	state   model.ExecutorState
 	started time.Time // zero if it was already RUNNING when the relay first saw it
+	// See wire.DriverExecutor.
+	paused, idle, overdue bool
 }
 
-func newRelay(c *conn) *relay {
+func newRelay(c *conn, canPause bool) *relay {
 	return &relay{
 		c:         c,
 		dialect:   c.state().dialect,
 		executors: map[model.ExecutorID]executor{},
 		notices:   map[model.ExecutorID]notice{},
+		canPause:  canPause,
 	}
 }
 
@@ -69,7 +76,7 @@ func (r *relay) executorChanged(e wire.DriverExecutor) {
 	known, seen := r.executors[e.ID]
 	preempted := e.Cause == model.CausePreempted
 	if preempted && !r.notices[e.ID].preempted {
-		r.notices[e.ID] = notice{reason: e.Reason, preempted: true}
+		r.notices[e.ID] = notice{reason: e.Reason, since: time.Now(), preempted: true}
 	}
 	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
 	stoppedOnPurpose := e.Cause == model.CauseKill || preempted
@@ -81,7 +88,7 @@ func (r *relay) executorChanged(e wire.DriverExecutor) {
 		known.started = time.Now()
 		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{ID: int(e.ID), State: message.ExecutorRunning}))
 	case e.State == model.ExecutorDecommissioning && !preempted:
-		r.notices[e.ID] = notice{reason: "worker is draining", due: time.Now().Add(maxDecommissionWait)}
+		r.notices[e.ID] = notice{reason: "worker is draining", since: time.Now()}
 	case e.State == model.ExecutorKilling && stoppedOnPurpose:
 		// Do not wait for the exit. The driver blames the running tasks if it has no explanation 5 s
 		// after the executor disconnects, and the process may take longer than that.
@@ -90,7 +97,7 @@ func (r *relay) executorChanged(e wire.DriverExecutor) {
 			delete(r.notices, e.ID)
 		}
 	}
-	known.state = e.State
+	known.state, known.paused, known.idle, known.overdue = e.State, e.Paused, e.Idle, e.Overdue
 	r.executors[e.ID] = known
 }
 
@@ -128,27 +135,42 @@ func (r *relay) workerLost(w wire.DriverWorkerLost) {
 	r.c.send(r.dialect.WorkerRemoved(string(w.Worker), w.Host, w.Reason))
 }
 
+// update tells the driver which executors it should stop using. Call it after each change, and when r.due fires.
+func (r *relay) update() {
+	if r.canPause {
+		r.instruct()
+	} else {
+		r.decommission()
+	}
+}
+
+// peerReady reports whether an executor that stays has had time to register with the driver.
+func (r *relay) peerReady() bool {
+	for _, e := range r.executors {
+		if e.state == model.ExecutorRunning && !e.paused && time.Since(e.started) >= peerReadyAfter {
+			return true
+		}
+	}
+	return false
+}
+
 // decommission sends the notices that are due. They name no host, because the driver would
 // forget the shuffle output that a shuffle service or another worker there still serves.
 func (r *relay) decommission() {
 	if len(r.notices) == 0 {
 		return
 	}
-	peerReady := false
-	for _, e := range r.executors {
-		ready := e.state == model.ExecutorRunning && time.Since(e.started) >= peerReadyAfter
-		peerReady = peerReady || ready
-	}
+	peerReady := r.peerReady()
 	for id, n := range r.notices {
-		mayWait := n.preempted || !peerReady
-		if time.Now().Before(n.due) && mayWait {
+		awaitsPeer := !n.preempted && !peerReady && time.Since(n.since) < maxDecommissionWait
+		if awaitsPeer || time.Now().Before(n.repeat) {
 			continue
 		}
 		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{
 			ID: int(id), State: message.ExecutorDecommissioned, Message: n.reason,
 		}))
 		if n.preempted {
-			n.due = time.Now().Add(preemptionRepeat)
+			n.repeat = time.Now().Add(preemptionRepeat)
 			r.notices[id] = n
 		} else {
 			delete(r.notices, id)

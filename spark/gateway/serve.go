@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -233,18 +234,38 @@ func targetsOf(targets []message.Target, defaults model.Profile) (req api.SetTar
 	return req, excess
 }
 
-// HearthBarrierReporter.java sends these in place of an executor ID, because KillExecutors is the only request with
-// free text that Spark routes to the current master.
-const (
-	barrierStarted = "hearth-barrier-started"
-	barrierEnded   = "hearth-barrier-ended"
-)
+// reportPrefix starts the reports that HearthReporter.java sends in place of executor IDs, because KillExecutors is
+// the only request with free text that Spark routes to the current master.
+const reportPrefix = "hearth-report"
+
+// addReport parses a report into req. It is "barrier RUNNING WAITING" or "EXECUTOR IDLE KEEPS", where KEEPS may be
+// empty and the other values are true or false.
+func addReport(req *api.SetTargetsRequest, report string) error {
+	fields := strings.Split(report, " ")
+	if len(fields) != 3 {
+		return fmt.Errorf("report %.64q must have three fields", report)
+	}
+	if fields[0] == "barrier" {
+		req.SetInBarrier, req.InBarrier, req.AwaitsBarrier = true, fields[1] == "true", fields[2] == "true"
+		return nil
+	}
+	id, err := parseInt(fields[0])
+	if err != nil {
+		return fmt.Errorf("executor of a report: %w", err)
+	}
+	req.Activities = append(req.Activities,
+		model.Activity{Executor: model.ExecutorID(id), Idle: fields[1] == "true", Keeps: model.Keeps(fields[2])})
+	return nil
+}
 
 func (l *link) killExecutors(ctx context.Context, ids []string) error {
 	req := api.SetTargetsRequest{App: l.id, Token: l.token}
 	for _, id := range ids {
-		if id == barrierStarted || id == barrierEnded {
-			req.SetInBarrier, req.InBarrier = true, id == barrierStarted
+		report, isReport := strings.CutPrefix(id, reportPrefix+" ")
+		if isReport {
+			if err := addReport(&req, report); err != nil {
+				return err
+			}
 			continue
 		}
 		n, err := strconv.Atoi(id)

@@ -100,7 +100,7 @@ func (s *session) take() []any {
 func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 	s := l.openSession(ctx)
 	defer s.stop()
-	relay := newRelay(c)
+	relay := newRelay(c, (&model.Job{Spec: l.spec}).CanPause())
 	parallelism := parallelism{l: l, c: c}
 	state := standby
 	for {
@@ -124,6 +124,7 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 				state = l.announce(ctx, c, e.resumed)
 				if state == primary {
 					parallelism.start()
+					relay.start()
 				}
 			case released:
 				state = standby
@@ -138,7 +139,7 @@ func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 			}
 		}
 		if state == primary {
-			relay.decommission()
+			relay.update()
 		}
 	}
 }

@@ -39,6 +39,10 @@ const (
 	ParallelismProperty = "spark.network.hearth.parallelism"
 )
 
+// PausesEndpoint is the driver's RPC endpoint that pauses and decommissions executors. The driver has it if its
+// registration has model.PausesOption.
+const PausesEndpoint = "HearthPauses"
+
 // GuardedProperty is "true" in a JVM that Guard has attached to. A driver's registration includes it.
 const GuardedProperty = "spark.network.hearth.guarded"
 

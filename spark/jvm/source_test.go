@@ -55,7 +55,8 @@ func TestNames_AreTheSameInGo(t *testing.T) {
 	inGo := strings.ToLower(goSource.String()) // as in headers
 	for _, match := range sharedName.FindAllStringSubmatch(readAll(t, "*/*.java")+readAll(t, "*/*.py"), -1) {
 		name := match[1]
-		if !slices.Contains(onlyInJava, name) && !strings.Contains(inGo, strings.ToLower(match[0])) {
+		asOption := strings.Contains(inGo, `"-d`+name+`=true"`)
+		if !slices.Contains(onlyInJava, name) && !asOption && !strings.Contains(inGo, strings.ToLower(match[0])) {
 			t.Errorf("no Go code has the name %s", name)
 		}
 	}

@@ -14,6 +14,9 @@ func Boolean(b bool) []byte {
 // Integer encodes a java.lang.Integer, which is the same in every dialect.
 func Integer(n int) []byte { return javaser.Marshal(integer(n)) }
 
+// String encodes a java.lang.String.
+func String(s string) []byte { return javaser.Marshal(s) }
+
 func (d Dialect) encode(name string, members ...javaser.Member) []byte {
 	return javaser.Marshal(d.object(deployMessages+name, members...))
 }

@@ -18,10 +18,12 @@ import org.apache.spark.api.plugin.*;
  *   <li>HearthPacer gives a large stage all its executors at once, and a tiny one no second.
  *   <li>HearthSmallWrites keeps a tiny table in few files.
  *   <li>HearthBarrierGate lets barrier stages run.
- *   <li>HearthBarrierReporter protects them from preemption, also without dynamic allocation.
  *   <li>HearthStateKeeper keeps the executors that hold the state of a stream.
  *   <li>HearthIdleClock keeps smaller executors that Hearth would only replace.
  * </ul>
+ *
+ * <p>With or without dynamic allocation, HearthPauses lets executors finish their tasks before they
+ * leave, and HearthReporter tells the master what a preemption would cost.
  *
  * <p>It installs none of them unless HearthRelease accepts the release.
  */
@@ -40,6 +42,9 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
 
   /** It is null if the plugin leaves Spark alone. */
   private Timer timer;
+
+  /** It is null if the plugin leaves Spark alone. */
+  private HearthReporter reporter;
 
   /** It is null unless the application uses dynamic allocation on a cluster. */
   private HearthParallelism parallelism;
@@ -66,10 +71,11 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
       return Collections.emptyMap();
     }
     timer = new Timer("hearth-allocation", true);
-    if (!conf.getBoolean(DYNAMIC, false)) {
-      return Collections.emptyMap();
-    }
     try {
+      reporter = new HearthReporter(context);
+      if (!conf.getBoolean(DYNAMIC, false)) {
+        return Collections.emptyMap();
+      }
       parallelism = new HearthParallelism(context);
       HearthBarrierGate.configure(conf);
       addExtension(conf, "HearthSmallWrites");
@@ -114,11 +120,11 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
 
   /** Spark calls this last in the constructor of SparkContext, and so before the first job. */
   public void registerMetrics(String app, PluginContext unused) {
-    if (timer == null) {
+    if (reporter == null) {
       return;
     }
     try {
-      HearthBarrierReporter.install(context, timer);
+      reporter.start();
       if (parallelism == null) {
         return;
       }
@@ -129,7 +135,7 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
       // Without the pacer, even a tiny job would ask for many executors for its many partitions.
       HearthPacer.install(context, manager, parallelism, timer);
       parallelism.install();
-      HearthIdleClock.install(context, manager, timer);
+      HearthIdleClock.install(context, manager, reporter.pauses, timer);
     } catch (Throwable e) {
       warn(e);
     }
@@ -138,6 +144,9 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
   public void shutdown() {
     if (timer != null) {
       timer.cancel();
+    }
+    if (reporter != null) {
+      reporter.stop();
     }
   }
 

@@ -14,7 +14,7 @@ import org.apache.spark.internal.config.ConfigEntry;
  */
 public class HearthBarrierGate extends SparkConf {
   private static final String ENABLED = "spark.dynamicAllocation.enabled";
-  private static final String CHECK = "spark.scheduler.barrier.maxConcurrentTasksCheck.";
+  static final String CHECK = "spark.scheduler.barrier.maxConcurrentTasksCheck.";
   private static final String[] CHECKER = {".checkBarrierStageWithDynamicAllocation"};
 
   /** Longer than Spark takes to count the slots after its check. */
@@ -30,6 +30,9 @@ public class HearthBarrierGate extends SparkConf {
   private static final long ARRIVAL_MS = 120000L;
 
   private static final long POLL_MS = 100L;
+
+  /** It is set while such a stage waits. A JVM has one SparkContext at a time. */
+  static volatile boolean awaitsCores;
 
   private final SparkContext context;
   private final ExecutorAllocationManager manager;
@@ -92,7 +95,12 @@ public class HearthBarrierGate extends SparkConf {
       int all = Math.max(parallelism.cores(), 1);
       synchronized (Growth.class) { // an earlier stage's Growth must not lower the minimum now
         growth.request(HearthCores.toExecutors(context, all));
-        awaitCores(all);
+        awaitsCores = true;
+        try {
+          awaitCores(all);
+        } finally {
+          awaitsCores = false;
+        }
       }
     }
     timer.schedule(growth, COUNT_MS);

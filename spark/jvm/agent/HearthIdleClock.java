@@ -12,6 +12,9 @@ import org.apache.spark.util.SystemClock;
  * <p>For example, one long task requests one executor of 4 cores, and gets executors of 3 cores and
  * 1 core. Spark would release the idle executor, because two are more than one, and Hearth would
  * replace it, once a minute.
+ *
+ * <p>The clock also stops while an executor is leaving. That executor migrates its blocks only
+ * after its last task, and Spark could have released its idle replacement by then.
  */
 class HearthIdleClock extends SystemClock {
   static final String CLOCK = "org$apache$spark$scheduler$dynalloc$ExecutorMonitor$$clock";
@@ -21,18 +24,22 @@ class HearthIdleClock extends SystemClock {
 
   private final SparkContext context;
   private final ExecutorAllocationManager manager;
+  private final HearthPauses pauses;
 
   private volatile boolean stopped;
   private long lastNanos = System.nanoTime();
   private long stoppedNanos;
 
-  private HearthIdleClock(SparkContext context, ExecutorAllocationManager manager) {
+  private HearthIdleClock(
+      SparkContext context, ExecutorAllocationManager manager, HearthPauses pauses) {
     this.context = context;
     this.manager = manager;
+    this.pauses = pauses;
   }
 
-  static void install(SparkContext context, ExecutorAllocationManager manager, Timer timer) {
-    final HearthIdleClock clock = new HearthIdleClock(context, manager);
+  static void install(
+      SparkContext context, ExecutorAllocationManager manager, HearthPauses pauses, Timer timer) {
+    final HearthIdleClock clock = new HearthIdleClock(context, manager, pauses);
     clock.tick();
     HearthReflection.set(manager.executorMonitor(), ExecutorMonitor.class, CLOCK, clock);
     TimerTask tick =
@@ -62,7 +69,8 @@ class HearthIdleClock extends SystemClock {
     boolean allRequested = HearthCores.toExecutors(context, cores) <= requested();
     // The idle executors of another resource profile, which may hold GPUs, must still time out.
     boolean oneProfile = monitor.executorCountWithResourceProfile(DEFAULT_PROFILE) == executors;
-    stopped = hasSmaller && allRequested && oneProfile;
+    boolean keepsSmaller = hasSmaller && allRequested && oneProfile;
+    stopped = keepsSmaller || pauses.hasLeaving();
   }
 
   /** Leaves out the initial request, which Spark withdraws only when an executor times out. */

@@ -3,8 +3,13 @@ import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.DAGScheduler;
+import org.apache.spark.scheduler.Pool;
+import org.apache.spark.scheduler.SparkListenerJobStart;
 import org.apache.spark.scheduler.StageInfo;
+import org.apache.spark.scheduler.TaskSchedulerImpl;
+import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
+import org.apache.spark.scheduler.cluster.StandaloneSchedulerBackend;
 import org.apache.spark.scheduler.dynalloc.ExecutorMonitor;
 import org.apache.spark.util.Clock;
 
@@ -32,6 +37,7 @@ public class HearthRelease {
       // A LinkageError in a listener would stop the SparkContext.
       HearthStateKeeper.cached(0, "0", "localhost");
       HearthStateKeeper.released(0);
+      HearthPauses.decommissionInfo("");
       return null;
     } catch (Throwable e) {
       return "Spark " + version + " differs from the tested builds (" + e + ")";
@@ -57,13 +63,19 @@ public class HearthRelease {
             + " barrierJobIdToNumTasksCheckFailures");
     requireMethods(
         CoarseGrainedSchedulerBackend.class,
-        "doKillExecutors totalCoreCount totalRegisteredExecutors");
+        "doKillExecutors totalCoreCount totalRegisteredExecutors"
+            + " executorsPendingLossReason isExecutorActive reviveOffers");
+    requireMethods(StandaloneSchedulerBackend.class, "executorDecommissioned");
+    requireMethods(TaskSchedulerImpl.class, "isExecutorAlive isExecutorBusy rootPool");
+    requireMethods(Pool.class, "schedulableQueue");
+    requireMethods(TaskSetManager.class, "taskInfos");
+    requireMethods(SparkListenerJobStart.class, "stageInfos");
     requireMethods(
         ExecutorAllocationManager.class, "executorMonitor numExecutorsTargetPerResourceProfileId");
     requireMethods(
         ExecutorMonitor.class,
         "executorCount executorCountWithResourceProfile onBlockUpdated onUnpersistRDD");
-    requireMethods(StageInfo.class, "rddInfos");
+    requireMethods(StageInfo.class, "rddInfos shuffleDepId");
   }
 
   private static void requireField(Class owner, String name, Class type)

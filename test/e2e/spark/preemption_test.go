@@ -133,7 +133,7 @@ func TestSparkPreemption_IdleShellYieldsToSecondUser(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 2, Cores: 2}, s)
 		// With this grace, the idle executor must exit by itself.
-		c.Run(t, "settings", "set", "preempt_grace=1h").WantCode(t, 0)
+		c.Run(t, "settings", "set", "preempt_after=1s", "preempt_grace=1h").WantCode(t, 0)
 		start := func(user string) *e2e.SparkDriver {
 			return s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
 				"spark.cores.max": "", "spark.executor.cores": "", "spark.driver.extraJavaOptions": "-Duser.name=" + user,
@@ -143,6 +143,13 @@ func TestSparkPreemption_IdleShellYieldsToSecondUser(t *testing.T) {
 		shell.AwaitExecutors(t, 4) // by default, a worker this small gets executors of one core
 		second := start("bob")
 		second.AwaitExecutors(t, 2)
+		e2e.Eventually(t, e2e.SparkWithin, "the overbooking ends", func() string {
+			left := slices.DeleteFunc(c.Describe(t, shell.App).Executors, func(e api.ExecutorView) bool { return e.Terminal })
+			if len(left) > 2 {
+				return fmt.Sprint("the shell has ", len(left), " executors")
+			}
+			return ""
+		})
 		for _, e := range wantPreempted(t, c, shell.App, 2) {
 			if e.ExitCode != 0 {
 				t.Errorf("an idle executor has the exit code %d, want 0", e.ExitCode)

@@ -266,6 +266,9 @@ func Parse(content []byte) (Message, error) {
 	if err != nil {
 		return Message{}, err
 	}
+	if text, ok := v.(string); ok {
+		return Message{Class: "String", Fields: map[string]any{"value": text}}, nil
+	}
 	o, ok := v.(*javaser.Object)
 	if !ok {
 		return Message{}, fmt.Errorf("got %T, want an object", v)
