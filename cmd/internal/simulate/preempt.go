@@ -23,8 +23,7 @@ func (w *world) runToQuiescence(step *Step) error {
 		if !w.state.View().Settings().Preempts() {
 			return nil
 		}
-		w.tick += w.step // let preempt_after pass
-		w.claims.NotBefore = 0
+		w.tick += w.step // longer than every delay of the planner, so its wake-up is not needed
 		wave, _ := w.plan()
 		if len(wave) == 0 {
 			return nil
@@ -51,19 +50,46 @@ func (w *world) claim(wave []model.Claim) error {
 		if v := res.Placements[0]; v.Rejection != model.RejectNone {
 			return fmt.Errorf("%w: %s", ErrRejected, v.Text)
 		}
+		if !c.Pause {
+			continue
+		}
+		if err := w.reportIdle(c.Victims); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
+// reportIdle plays the drivers of paused executors. A simulation knows no tasks, so they are idle immediately.
+func (w *world) reportIdle(paused []model.Victim) error {
+	for _, v := range paused {
+		set := &replogv1.SetTargets{
+			App: string(v.Ref.Job), Token: appToken,
+			Activities: []*replogv1.Activity{{Executor: int32(v.Ref.Executor), Idle: true}},
+		}
+		if _, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_SetTargets{SetTargets: set}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// preempt commits a wave, and stops its victims. A merge stops executors too, but is not listed as a preemption.
 func (w *world) preempt(step *Step, wave []model.Claim) error {
 	if err := w.claim(wave); err != nil {
 		return err
 	}
 	var victims []*model.Executor
 	for _, c := range wave {
+		if c.Pause || c.Resume {
+			continue
+		}
 		for _, v := range c.Victims {
 			e, _ := w.state.View().Executor(v.Ref)
 			victims = append(victims, e)
+			if !c.Preempts() {
+				continue
+			}
 			step.Preemptions = append(step.Preemptions, Preemption{
 				App: w.names[string(e.Job)], Executor: e.ID, Worker: e.Worker, For: w.names[string(c.Claimant)],
 			})

@@ -30,8 +30,9 @@ type Options struct {
 type job struct {
 	record
 	id       model.JobID
-	running  int   // processes
+	speed    int64 // summed over the processes that share the work; see fullSpeed
 	workedMs int64 // summed over the processes, up to the tick in updated
+	partOfMs int64 // the work beyond workedMs, in ms/fullSpeed
 	updated  int64
 	endMs    int64 // 0 until it has finished
 }
@@ -51,6 +52,9 @@ type replay struct {
 	wakeAt  int64   // when the scheduler or the planner must run even without an event
 	scanAt  int64   // when the scheduler must read all records
 	out     Report
+
+	// slowedBy has, for each overbooked worker, how much of fullSpeed its executors lack.
+	slowedBy map[model.WorkerID]map[model.ExecutorRef]int64
 }
 
 // Replay runs the trace in virtual time until no job can make progress. It is deterministic.
@@ -65,6 +69,7 @@ func (t *Trace) Replay(ctx context.Context, opt Options) (*Report, error) {
 	}
 	w.step = 0
 	r := &replay{world: w, jobs: make(map[model.JobID]*job), running: make(map[model.ExecutorRef]bool), wakeAt: never}
+	r.slowedBy = make(map[model.WorkerID]map[model.ExecutorRef]int64)
 	if err := r.addWorkers(opt.Workers); err != nil {
 		return nil, err
 	}

@@ -2,12 +2,17 @@ package simulate
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/hearthd/hearth/model"
 )
 
 // This file models the work of a replay. A process of a batch job or a driver needs its whole run time
 // without interruption. The executors of other applications share their work, and keep what is done.
+
+// fullSpeed is the speed of an executor that has all of its cores to itself.
+const fullSpeed = 1000
 
 // submit registers j, or counts its refusal.
 func (r *replay) submit(j *job, gang bool) {
@@ -62,13 +67,46 @@ func (r *replay) reconcile() error {
 			}
 		}
 	}
+	for _, id := range slices.Sorted(maps.Keys(r.slowedBy)) {
+		r.divideCores(id)
+	}
 	return nil
+}
+
+// divideCores slows the executors of an overbooked worker, so that it does no more work than its cores allow. Batch
+// jobs and drivers keep their run times, and the executors that share work get the remaining cores.
+func (r *replay) divideCores(id model.WorkerID) {
+	view := r.state.View()
+	var sharing []*model.Executor
+	var cores int64
+	view.WorkerExecutors(id, func(e *model.Executor) bool {
+		if r.jobs[e.Job].kind == model.KindTasks {
+			sharing, cores = append(sharing, e), cores+int64(e.Cores)
+		}
+		return true
+	})
+	worker, _ := view.Worker(id)
+	excess := int64(max(0, view.Usage(id).Cores-worker.Offer.Cores))
+	for _, e := range sharing {
+		slowedBy := min(divideUp(fullSpeed*excess, cores), fullSpeed-1)
+		if before := r.slowedBy[id][e.Ref()]; before != slowedBy {
+			r.slowedBy[id][e.Ref()] = slowedBy
+			r.changeSpeed(r.jobs[e.Job], before-slowedBy)
+		}
+	}
+	if excess == 0 {
+		delete(r.slowedBy, id)
+	}
 }
 
 func (r *replay) started(j *job, e *model.Executor) {
 	r.running[e.Ref()] = true
+	worker, _ := r.state.View().Worker(e.Worker)
+	if r.slowedBy[e.Worker] == nil && r.state.View().Usage(e.Worker).Cores > worker.Offer.Cores {
+		r.slowedBy[e.Worker] = make(map[model.ExecutorRef]int64)
+	}
 	if j.kind == model.KindTasks {
-		r.resize(j, 1)
+		r.changeSpeed(j, fullSpeed)
 		return
 	}
 	r.at(r.tick+j.runMs, func() error {
@@ -87,23 +125,23 @@ func (r *replay) started(j *job, e *model.Executor) {
 func (r *replay) kill(j *job, e *model.Executor) error {
 	r.out.Preemptions++
 	if j.kind == model.KindTasks {
-		r.resize(j, -1)
+		r.changeSpeed(j, r.slowedBy[e.Worker][e.Ref()]-fullSpeed)
 	} else {
 		r.out.LostCoreMs += int64(e.Cores) * (r.tick - e.PlacedTick)
 	}
 	return r.report(e, model.ExecutorKilled)
 }
 
-// resize changes the number of executors that share j's work, and schedules its completion.
-func (r *replay) resize(j *job, by int) {
+// changeSpeed adds to the speed of the executors that share j's work, and schedules its completion.
+func (r *replay) changeSpeed(j *job, by int64) {
 	j.update(r.tick)
-	j.running += by
-	if j.running == 0 {
+	j.speed += by
+	if j.speed == 0 {
 		return
 	}
-	r.at(r.tick+divideUp(j.leftMs(), int64(j.running)), func() error {
+	r.at(r.tick+divideUp(max(0, j.leftMs()*fullSpeed-j.partOfMs), j.speed), func() error {
 		j.update(r.tick)
-		if j.endMs > 0 || j.leftMs() > 0 { // resized since
+		if j.endMs > 0 || j.leftMs() > 0 { // its speed has changed since
 			return nil
 		}
 		j.endMs = r.tick
@@ -112,7 +150,9 @@ func (r *replay) resize(j *job, by int) {
 }
 
 func (j *job) update(now int64) {
-	j.workedMs += int64(j.running) * (now - j.updated)
+	work := j.partOfMs + j.speed*(now-j.updated)
+	j.workedMs += work / fullSpeed
+	j.partOfMs = work % fullSpeed
 	j.updated = now
 }
 

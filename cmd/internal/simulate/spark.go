@@ -9,7 +9,10 @@ import (
 // policy=fifo schedules all kinds alike.
 func (w *world) asSpark(spec model.JobSpec) model.JobSpec {
 	if w.state.View().Settings().Policy == model.PolicyFair {
-		spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "simulated", Identity: spec.Name}
+		spec.Kind = model.KindSpark
+		spec.Spark = &model.SparkSpec{
+			MainClass: "simulated", Identity: spec.Name, JavaOpts: []string{model.PausesOption},
+		}
 	}
 	return spec
 }

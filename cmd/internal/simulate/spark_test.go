@@ -39,3 +39,33 @@ func TestReplay_SparkJobPreemptsItsUsersOtherJob(t *testing.T) {
 		t.Errorf("got %+v, want two jobs and one preemption", r)
 	}
 }
+
+// Bob's job of 20 core-seconds starts on Ann's busy cores, and ends before anybody is preempted.
+func TestReplay_ShortSparkJobOverbooksWithoutAddingCapacity(t *testing.T) {
+	t.Parallel()
+	const job = `{"queue":"default","kind":"spark","footprint":{"peak_executors":2,"peak_cores":4,"peak_memory_mib":2048},`
+	trace := `{"jobs":[` + job + `"user":"bob","core_ms":20000,"submitted_at":"2026-01-01T00:00:10Z"},` +
+		job + `"user":"ann","core_ms":400000,"submitted_at":"2026-01-01T00:00:00Z"}]}`
+	r := replayOn(t, "1x4x16g", trace, simulate.Options{Settings: map[string]string{"policy": "fair"}})
+	if r.Preemptions != 0 || r.Utilization > 1 || r.Utilization < 0.99 {
+		t.Errorf("got %+v, want no preemption and a utilization just below 1", r)
+	}
+}
+
+func TestSpark_OverbookingEndsAndOnlyStoppedExecutorsAreListed(t *testing.T) {
+	t.Parallel()
+	res, err := run(`{"settings":{"policy":"fair"},"steps":[{"op":"add_worker","id":"w1","cores":8,"memory_mib":65536},
+		{"op":"submit_app","app":"long","user":"ann","executor_cores":2,"executor_memory_mib":1024},
+		{"op":"submit_app","app":"late","user":"bob","executor_cores":2,"executor_memory_mib":1024}]}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, app := range res.Final.Apps {
+		if app.Cores != 4 {
+			t.Errorf("%s got %d cores, want 4", app.App, app.Cores)
+		}
+	}
+	if got := res.Steps[2].Preemptions; len(got) != 2 {
+		t.Errorf("got the preemptions %+v, want two", got)
+	}
+}
