@@ -196,6 +196,8 @@ func clusterGauges() []gauge {
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
 		single("hearth_cores_allocated", "Cores allocated to executors and drivers.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().CoresAllocated) }),
+		single("hearth_cores_overbooked", "Allocated cores that exceed the offer of their worker, summed over workers.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().CoresOverbooked) }),
 		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
 		single("hearth_memory_allocated_bytes", "Memory allocated to executors and drivers.",

@@ -212,6 +212,7 @@ func TestMetrics_MatchSnapshot(t *testing.T) {
 		{"hearth_executors_ended", []string{"preempted"}, 0},
 		{"hearth_cores", nil, 32},
 		{"hearth_cores_allocated", nil, 12},
+		{"hearth_cores_overbooked", nil, 0},
 		{"hearth_memory_bytes", nil, 2 * 32768 * (1 << 20)},
 		{"hearth_memory_allocated_bytes", nil, 2 * 6144 * (1 << 20)},
 		{"hearth_alarms", []string{"MASTER_STUCK"}, 1},

@@ -146,6 +146,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"workerbadge":  workerBadge,
 		"masterbadge":  masterBadge,
 
+		"workercores":  workerCores,
 		"usedcores":    usedCores,
 		"usedmemory":   usedMemory,
 		"useddisk":     usedDisk,

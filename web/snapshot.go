@@ -147,6 +147,7 @@ type Totals struct {
 	Waiting         int                       // queued drivers
 	Cores           int                       // core and memory totals exclude DEAD and LEFT workers
 	CoresAllocated  int
+	CoresOverbooked int   // the part of CoresAllocated that exceeds the offers of single workers
 	Memory          int64 // MiB
 	MemoryAllocated int64
 	Live            int // executors that count against targets
@@ -186,6 +187,7 @@ func (s *Snapshot) sumUp() Totals {
 			continue
 		}
 		t.Cores, t.CoresAllocated = t.Cores+w.Cores, t.CoresAllocated+w.CoresAllocated
+		t.CoresOverbooked += w.CoresOverbooked()
 		t.Memory, t.MemoryAllocated = t.Memory+w.MemoryMiB, t.MemoryAllocated+w.MemoryAllocatedMiB
 	}
 	for _, list := range [][]api.JobView{s.AppRecords, s.EndedAppRecords} {

@@ -145,7 +145,7 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 			continue
 		}
 		v.AliveWorkers++
-		v.Cores, v.CoresUsed = v.Cores+x.Cores, v.CoresUsed+x.CoresAllocated
+		v.Cores, v.CoresUsed = v.Cores+x.Cores, v.CoresUsed+w.CoresUsed
 		v.Memory, v.MemoryUsed = v.Memory+x.MemoryMiB, v.MemoryUsed+x.MemoryAllocatedMiB
 		v.Resources, v.ResourcesUsed = append(v.Resources, w.Resources), append(v.ResourcesUsed, w.ResourcesUsed)
 	}
@@ -201,11 +201,15 @@ func localAddr(c api.ClusterView) string {
 
 // sparkWorkerOf converts a worker. Heartbeat times are not replicated, so connected workers report
 // now as their last heartbeat.
+//
+// Clients of Standalone subtract coresused from cores, so coresused leaves out the overbooked cores. The field
+// cores_allocated includes them.
 func sparkWorkerOf(x api.WorkerView, now time.Time, secure bool) sparkWorker {
 	_, port, _ := net.SplitHostPort(x.GRPCAddr)
+	coresUsed := x.CoresAllocated - x.CoresOverbooked()
 	w := sparkWorker{
 		WorkerView: x, Host: model.SparkHost(x.GRPCAddr), WebUIAddress: string(uiURL(x.HTTPAddr, secure)),
-		CoresUsed: x.CoresAllocated, CoresFree: x.Cores - x.CoresAllocated,
+		CoresUsed: coresUsed, CoresFree: x.Cores - coresUsed,
 		Memory: x.MemoryMiB, MemoryUsed: x.MemoryAllocatedMiB, MemoryFree: x.MemoryMiB - x.MemoryAllocatedMiB,
 		Resources: sparkResources(x.Resources, nil), ResourcesUsed: sparkResources(x.ResourcesAllocated, nil),
 		ResourcesFree: sparkResources(x.Resources, x.ResourcesAllocated),

@@ -19,6 +19,8 @@ type usedFigure struct {
 	Allocated string // empty if nothing is allocated and there is no capacity
 	Capacity  string // empty unless this is a worker, a queue or the cluster
 	Note      string // why Used is empty, or what it leaves out
+	// Overbooked is the part of Allocated that exceeds the offers of workers. It is empty if there is none.
+	Overbooked string
 	// The lengths of the parts of the bar. The largest is 100.
 	UsedPercent, AllocatedPercent, CapacityPercent int
 }
@@ -45,6 +47,16 @@ func figureOf(used *float64, allocated, capacity float64, note string, format fu
 
 func usedCores(u api.UsedView, allocated, capacity int) usedFigure {
 	return figureOf(u.Cores, float64(allocated), float64(capacity), u.Note, threeDigits)
+}
+
+// workerCores shows the cores of a worker or of all workers. The bar leaves out the overbooked cores, so that one
+// worker's excess does not cover the free cores of another.
+func workerCores(u api.UsedView, allocated, overbooked, capacity int) usedFigure {
+	f := usedCores(u, allocated-overbooked, capacity)
+	if overbooked > 0 {
+		f.Allocated, f.Overbooked = threeDigits(float64(allocated)), threeDigits(float64(overbooked))
+	}
+	return f
 }
 
 func usedMemory(u api.UsedView, allocatedMiB, capacityMiB int64) usedFigure {

@@ -13,13 +13,13 @@ func TestUsedFigure_BesideAllocation(t *testing.T) {
 	t.Parallel()
 	exited := api.ExecutorView{Terminal: true, Cores: 2, CPUMs: 5000, PlacedAt: "2026-11-30T11:59:00Z", EndedAt: "2026-11-30T11:59:10Z"}
 	for name, tc := range map[string]struct{ got, want usedFigure }{
-		"a part":       {usedCores(api.UsedView{Cores: new(1.5)}, 6, 0), usedFigure{"1.50", "6", "", "", 25, 100, 0}},
-		"idle":         {usedCores(api.UsedView{Cores: new(0.0)}, 6, 0), usedFigure{"0", "6", "", "", 0, 100, 0}},
-		"idle cluster": {usedCores(api.UsedView{Cores: new(0.0)}, 2, 8), usedFigure{"0", "2", "8", "", 0, 25, 100}},
-		"borrowing":    {usedMemory(api.UsedView{MemoryMiB: new(int64(2048))}, 512, 0), usedFigure{"2 GiB", "512 MiB", "", "", 100, 25, 0}},
-		"not measured": {usedCores(api.UsedView{Note: "no procfs"}, 6, 0), usedFigure{"", "6", "", "no procfs", 0, 100, 0}},
-		"no record":    {processCores(api.ExecutorView{Terminal: true, Cores: 1}), usedFigure{"", "1", "", "not measured", 0, 100, 0}},
-		"exited":       {processCores(exited), usedFigure{"0.50", "2", "", "", 25, 100, 0}},
+		"a part":       {usedCores(api.UsedView{Cores: new(1.5)}, 6, 0), usedFigure{"1.50", "6", "", "", "", 25, 100, 0}},
+		"idle":         {usedCores(api.UsedView{Cores: new(0.0)}, 6, 0), usedFigure{"0", "6", "", "", "", 0, 100, 0}},
+		"idle cluster": {usedCores(api.UsedView{Cores: new(0.0)}, 2, 8), usedFigure{"0", "2", "8", "", "", 0, 25, 100}},
+		"borrowing":    {usedMemory(api.UsedView{MemoryMiB: new(int64(2048))}, 512, 0), usedFigure{"2 GiB", "512 MiB", "", "", "", 100, 25, 0}},
+		"not measured": {usedCores(api.UsedView{Note: "no procfs"}, 6, 0), usedFigure{"", "6", "", "no procfs", "", 0, 100, 0}},
+		"no record":    {processCores(api.ExecutorView{Terminal: true, Cores: 1}), usedFigure{"", "1", "", "not measured", "", 0, 100, 0}},
+		"exited":       {processCores(exited), usedFigure{"0.50", "2", "", "", "", 25, 100, 0}},
 		"disk":         {usedDisk(api.UsedView{DiskMiB: new(int64(3))}), usedFigure{Used: "3 MiB"}},
 	} {
 		if diff := cmp.Diff(tc.want, tc.got); diff != "" {
@@ -54,5 +54,25 @@ func TestMeanCores_AllocationIsAtMostThePeak(t *testing.T) {
 	killed := api.JobView{ElapsedMs: 2000, CoreMs: 2100, Footprint: api.FootprintView{PeakCores: 1, CPUMs: 1, MeasuredCoreMs: 2100}}
 	if got := meanCores(killed); got.Used != "0" || got.Allocated != "1" {
 		t.Errorf("got %s of %s cores, want 0 of 1", got.Used, got.Allocated)
+	}
+}
+
+func TestOverbooking_HidesNoFreeCores(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	overbooked := s.snap.Cluster.Workers[0]
+	overbooked.Cores, overbooked.CoresAllocated = 8, 12
+	other := overbooked
+	other.ID, other.CoresAllocated = "worker-other", 4
+	s.snap.Cluster.Workers = []api.WorkerView{overbooked, other}
+	h := handlerOf(s)
+	wants(t, get(t, h, "/"), "of 16 allocated (4 overbooked)", `<rect class="bar-allocated" width="75"`)
+	wants(t, get(t, h, "/workers"), "12 of 8 allocated (4 overbooked)", "4 of 8 allocated<")
+	wants(t, get(t, h, "/workers/"+string(overbooked.ID)), "of 8 allocated (4 overbooked)")
+	if got := decoded(t, h, "/json")["coresused"]; got != 12.0 {
+		t.Errorf("got coresused %v, want 12", got)
+	}
+	if w := sparkWorkerOf(overbooked, s.snap.Taken, false); w.CoresUsed != 8 || w.CoresFree != 0 {
+		t.Errorf("got %d used and %d free cores, want 8 and 0", w.CoresUsed, w.CoresFree)
 	}
 }

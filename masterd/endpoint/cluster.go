@@ -159,7 +159,11 @@ func (s *ClusterService) KillExecutors(ctx context.Context, call rpc.CallInfo, r
 // SetTargets sets the target executor count of the given profiles.
 func (s *ClusterService) SetTargets(ctx context.Context, call rpc.CallInfo, req api.SetTargetsRequest) error {
 	cmd := &replogv1.SetTargets{App: string(req.App), Token: req.Token.Reveal(), SetExcluded: req.SetExcluded}
-	cmd.SetInBarrier, cmd.InBarrier = req.SetInBarrier, req.InBarrier
+	cmd.SetInBarrier, cmd.InBarrier, cmd.AwaitsBarrier = req.SetInBarrier, req.InBarrier, req.AwaitsBarrier
+	for _, a := range req.Activities {
+		activity := &replogv1.Activity{Executor: int32(a.Executor), Idle: a.Idle, Keeps: string(a.Keeps)}
+		cmd.Activities = append(cmd.Activities, activity)
+	}
 	for _, id := range req.Excluded {
 		cmd.Excluded = append(cmd.Excluded, string(id))
 	}

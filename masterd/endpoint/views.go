@@ -441,7 +441,7 @@ func (vs *Views) appDetail(v *fsm.View, a *model.Job, who api.Reader) api.JobVie
 func (vs *Views) processViews(v *fsm.View, j *model.Job) []api.ExecutorView {
 	views := []api.ExecutorView{}
 	add := func(e *model.Executor) bool {
-		view := vs.executorView(j, e)
+		view := vs.executorView(v, j, e)
 		view.WorkerName = workerName(v, e.Worker)
 		views = append(views, view)
 		return true
@@ -462,7 +462,21 @@ func workerName(v *fsm.View, id model.WorkerID) string {
 	return ""
 }
 
-func (vs *Views) executorView(j *model.Job, e *model.Executor) api.ExecutorView {
+// pauseReason says why an executor is paused. Like the reason of a preempted executor, it names the other job only by
+// its ID and user, which every reader may list.
+func pauseReason(v *fsm.View, e *model.Executor) string {
+	const effect = ": it finishes its tasks and gets no new ones"
+	if e.PausedFor == e.Job {
+		return "paused to be resized" + effect
+	}
+	claimant, ok := v.Job(e.PausedFor)
+	if !ok {
+		return "paused for a job that has ended" + effect
+	}
+	return "paused for " + string(fsm.ListedID(claimant)) + " of user " + claimant.Tenant().User + effect
+}
+
+func (vs *Views) executorView(v *fsm.View, j *model.Job, e *model.Executor) api.ExecutorView {
 	view := api.ExecutorView{
 		Job: e.Job, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
 		Active: !e.State.Terminal(), Terminal: e.State.Terminal(),
@@ -473,6 +487,9 @@ func (vs *Views) executorView(j *model.Job, e *model.Executor) api.ExecutorView 
 	}
 	if view.Cause == api.CauseReleased && view.Terminal { // the signal was Hearth's, so its effect says nothing
 		view.State, view.ExitCode, view.Signal = model.ExecutorExited, model.ExitUnknown, 0
+	}
+	if e.Paused() {
+		view.Reason = pauseReason(v, e)
 	}
 	if e.Batch != nil {
 		view.JobIndex = e.Batch.Index

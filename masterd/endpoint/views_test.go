@@ -124,7 +124,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 
 func TestExecutorView_LinksLogsIfExitIsFirstReport(t *testing.T) {
 	for state, want := range map[model.ExecutorState]bool{model.ExecutorPlaced: false, model.ExecutorFailed: true} {
-		if got := new(Views).executorView(&model.Job{}, &model.Executor{State: state}).StderrPath != ""; got != want {
+		if got := new(Views).executorView(nil, &model.Job{}, &model.Executor{State: state}).StderrPath != ""; got != want {
 			t.Errorf("%s: has a link: got %t, want %t", state, got, want)
 		}
 	}
@@ -135,6 +135,30 @@ func TestPeakUsedMiB_IsAtLeastTheMeanAndTheLargestProcess(t *testing.T) {
 		job := api.JobView{ElapsedMs: 1000, Footprint: api.FootprintView{MaxRSSMiB: 444, UsedMemoryMiBMs: 1000 * tc.mean}}
 		if got := peakUsedMiB(&job, []api.Point{{MemoryMiB: api.Gauge{Peak: float64(tc.sample)}}}); got != tc.want {
 			t.Errorf("%+v: got %d", tc, got)
+		}
+	}
+}
+
+func TestExecutorView_SaysWhyItIsPaused(t *testing.T) {
+	v := largeState(t).View()
+	var apps []*model.Job
+	for a := range v.ActiveApps {
+		apps = append(apps, a)
+	}
+	owner, other := apps[0], apps[1]
+	for claimant, want := range map[model.JobID]string{
+		owner.ID: "paused to be resized",
+		other.ID: fmt.Sprintf("paused for %s of user %s", other.ID, other.Tenant().User),
+		"gone":   "paused for a job that has ended",
+	} {
+		e := &model.Executor{Job: owner.ID, State: model.ExecutorRunning, PausedTick: 1, PausedFor: claimant}
+		want += ": it finishes its tasks and gets no new ones"
+		if got := new(Views).executorView(v, owner, e).Reason; got != want {
+			t.Errorf("got the reason %q, want %q", got, want)
+		}
+		e.State, e.Reason = model.ExecutorDecommissioning, "preempted"
+		if got := new(Views).executorView(v, owner, e).Reason; got != e.Reason {
+			t.Errorf("after the pause: got the reason %q, want %q", got, e.Reason)
 		}
 	}
 }

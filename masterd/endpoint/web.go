@@ -252,7 +252,7 @@ func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorVi
 	out := []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
 		j, _ := v.Job(e.Job) // a job outlives its processes
-		out = append(out, who.Executor(api.OwnershipOf(j), s.Views.executorView(j, e)))
+		out = append(out, who.Executor(api.OwnershipOf(j), s.Views.executorView(v, j, e)))
 		return true
 	})
 	slices.Reverse(out)

@@ -33,7 +33,7 @@ until it is empty, then DRAINED. The drain survives restarts and lasts until
   - Service executors run until their replacements are running.
   - Task executors are replaced, finish their current tasks and exit.
   - Spark executors finish their tasks, migrate their blocks and exit. With
-    spark.decommission.enabled=false they are killed after 90s.
+    spark.decommission.enabled=false they are killed once idle for 90s.
   - Supervised drivers and singleton executors are stopped and relaunched.
   - Spark Connect servers finish their queries and exit.
   - Batch jobs and other drivers run to completion.

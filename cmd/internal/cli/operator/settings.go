@@ -206,8 +206,11 @@ configure queues, use "hearth queue set".
   policy                   fifo (submission order) or fair (share by queue and
                            by user, and preempt)
   preempt_after            how long work waits before policy=fair preempts for
-                           it; 0 disables preemption
-  preempt_grace            how long a preempted executor has to exit
+                           it; Spark jobs of equal priority first share busy
+                           cores for 12 times as long; 0 disables both
+  preempt_grace            how long a preempted executor has to exit; a paused
+                           Spark executor first gets 60 times as long to finish
+                           its tasks, but at most 10m
   spark_memory_overhead    allocate Spark's memory overhead besides its heap: on,
                            off, or auto (on with policy=fair)
   spread_out_apps          spread executors (true) or pack them (false)

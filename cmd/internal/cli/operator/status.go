@@ -214,11 +214,13 @@ func capacityTable(w io.Writer, workers []api.WorkerView) error {
 	var cores capacity[float64]
 	var memory capacity[int64]
 	named := map[string]capacity[int64]{}
+	overbooked := 0
 	for _, x := range workers {
 		if !x.Active {
 			continue
 		}
 		cores.add(int64(x.Cores), int64(x.CoresAllocated), int64(x.CoresFree), x.Used.Cores)
+		overbooked += x.CoresOverbooked()
 		memory.add(x.MemoryMiB, x.MemoryAllocatedMiB, x.MemoryFreeMiB, x.Used.MemoryMiB)
 		for name, addresses := range x.Resources {
 			total, allocated := int64(len(addresses)), int64(len(x.ResourcesAllocated[name]))
@@ -236,7 +238,11 @@ func capacityTable(w io.Writer, workers []api.WorkerView) error {
 	}
 	_, _ = fmt.Fprintln(w)
 	t := cmdutil.NewTable(w, "RESOURCE", "TOTAL", "ALLOCATED", "FREE", "USED").OmitEmpty("USED").Shorten("RESOURCE")
-	t.Row("cores", cores.total, cores.allocated, cores.free, cmdutil.UsedCores(cores.used))
+	allocatedCores := fmt.Sprint(cores.allocated)
+	if overbooked > 0 {
+		allocatedCores += fmt.Sprintf(" (%d overbooked)", overbooked)
+	}
+	t.Row("cores", cores.total, allocatedCores, cores.free, cmdutil.UsedCores(cores.used))
 	t.Row("memory", cmdutil.Size(memory.total), cmdutil.Size(memory.allocated), cmdutil.Size(memory.free),
 		cmdutil.UsedSize(memory.used))
 	for _, name := range slices.Sorted(maps.Keys(named)) {

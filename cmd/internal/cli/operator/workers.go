@@ -154,8 +154,11 @@ func workersTable(w io.Writer, workers []api.WorkerView) error {
 		if x.MemoryTotalMiB > 0 {
 			machine = amountText(api.AmountView{Cores: x.CoresTotal, MemoryMiB: x.MemoryTotalMiB})
 		}
-		t.Row(x.ID, x.State, workerName(x),
-			fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores),
+		cores := fmt.Sprintf("%d/%d", x.CoresAllocated, x.Cores)
+		if x.CoresOverbooked() > 0 {
+			cores += " (overbooked)"
+		}
+		t.Row(x.ID, x.State, workerName(x), cores,
 			cmdutil.Size(x.MemoryAllocatedMiB)+"/"+cmdutil.Size(x.MemoryMiB),
 			cmdutil.UsedCores(x.Used.Cores), cmdutil.UsedSize(x.Used.MemoryMiB), cmdutil.UsedSize(x.Used.DiskMiB),
 			host, x.Executors, formatResources(x), strings.Join(attention.OwnLabels(&x), ","), sparkReleases(x),

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -40,5 +41,23 @@ func TestWorkers_NotesAreBounded(t *testing.T) {
 	noteReasons(&out, largeCluster().Workers)
 	if got := out.String(); strings.Count(got, longName) != maxNamed || !strings.HasSuffix(got, "and 90 more (-o wide)\n") {
 		t.Errorf("got:\n%s", got)
+	}
+}
+
+func TestWorkers_OverbookedCoresHideNoFreeOnes(t *testing.T) {
+	t.Parallel()
+	workers := []api.WorkerView{
+		{ID: "w1", Active: true, Cores: 9, CoresAllocated: 11},
+		{ID: "w2", Active: true, Cores: 9, CoresAllocated: 7, CoresFree: 2},
+	}
+	var out strings.Builder
+	if err := errors.Join(workersTable(&out, workers), capacityTable(&out, workers)); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{"11/9 (overbooked)", "7/9 0", "cores 18 18 (2 overbooked) 2"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
 	}
 }
