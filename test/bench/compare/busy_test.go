@@ -225,10 +225,14 @@ type busyHearth struct {
 }
 
 func startBusyHearth(t *testing.T, s e2e.SparkInstall, binary string) busyHearth {
+	size := e2e.Size{Masters: 1, Workers: busyWorkers, Cores: busyCores, Memory: fmt.Sprint(busyGiB, "g")}
+	return startHearthOfSize(t, s, binary, size)
+}
+
+func startHearthOfSize(t *testing.T, s e2e.SparkInstall, binary string, size e2e.Size) busyHearth {
 	current := e2e.Binary
 	e2e.Binary = binary // for both the daemons and the CLI
 	t.Cleanup(func() { e2e.Binary = current })
-	size := e2e.Size{Masters: 1, Workers: busyWorkers, Cores: busyCores, Memory: fmt.Sprint(busyGiB, "g")}
 	h := busyHearth{e2e.NewSparkCluster(t, size, s), s, map[string]string{}}
 	for _, user := range []string{"ann", "bob", "cy", "dee"} {
 		h.tokens[user] = h.CreateToken(t, model.RoleSubmitter, user)
