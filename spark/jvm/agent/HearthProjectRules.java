@@ -92,7 +92,9 @@ public class HearthProjectRules extends AbstractFunction1 {
       if (plan instanceof InsertIntoHadoopFsRelationCommand) {
         InsertIntoHadoopFsRelationCommand write = (InsertIntoHadoopFsRelationCommand) plan;
         // Spark deletes a static partition before it creates anything, which is too late to refuse.
-        if (!write.mode().name().equals("Overwrite") || !write.staticPartitions().isEmpty()) {
+        // Scala 2.12 and 2.13 declare isEmpty in different traits.
+        boolean wholeDataset = (Boolean) HearthReflection.call(write.staticPartitions(), "isEmpty");
+        if (!write.mode().name().equals("Overwrite") || !wholeDataset) {
           HearthProject.requireCurrent(nameOf(write.outputPath()));
         }
       }
