@@ -3,8 +3,11 @@
 package e2e
 
 import (
+	"context"
+	"net"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/test/support/testport"
 )
@@ -44,7 +47,23 @@ func (r *Reservation) Keep(t testing.TB, n *Node) {
 func (r *Reservation) Hold(t testing.TB, addr string) {
 	t.Helper()
 	if !r.held[addr] {
+		awaitClosed(t, addr)
 		testport.Reserve(r.t, netip.MustParseAddrPort(addr))
 		r.held[addr] = true
 	}
+}
+
+// awaitClosed waits until nothing listens on an address. A killed process can count as exited while one of its threads
+// still has its sockets open.
+func awaitClosed(t testing.TB, addr string) {
+	t.Helper()
+	dialer := net.Dialer{Timeout: time.Second}
+	Eventually(t, SettleWithin, addr+" is closed", func() string {
+		conn, err := dialer.DialContext(context.Background(), "tcp", addr)
+		if err != nil {
+			return ""
+		}
+		_ = conn.Close() // nothing was written
+		return "it accepts connections"
+	})
 }
