@@ -221,14 +221,9 @@ func (t *tx) roomToOverbook(id model.WorkerID) model.Amount {
 }
 
 // cannotHonorHolds reports whether a worker will lack the capacity for its holds even after its victims have exited.
-// A lack of cores counts only beside a STUCK victim, because otherwise the leader has overbooked them on purpose.
-func (t *tx) cannotHonorHolds(id model.WorkerID) bool {
-	if !t.room(id).Overdrawn() {
-		return false
-	}
-	stuckVictim := func(e *model.Executor) bool { return e.PreemptTick > 0 && e.State == model.ExecutorStuck }
-	return t.roomToOverbook(id).Overdrawn() || slices.ContainsFunc(t.unfinishedOn(id), stuckVictim)
-}
+// A lack of cores counts only beyond the bound on overbooking, so a claimant starts beside a STUCK victim if it has the
+// memory, instead of preempting again.
+func (t *tx) cannotHonorHolds(id model.WorkerID) bool { return t.roomToOverbook(id).Overdrawn() }
 
 // withHolds returns the usage as work without a hold sees it: free capacity counts as used as far as the
 // victims do not cover the holds. It sets aside the last free addresses.

@@ -21,7 +21,7 @@ func contended(t *testing.T, spec model.JobSpec) (w *world, anns, bens model.Job
 	var four []*replogv1.Placement
 	for range 4 {
 		p := placement(anns, "w1", 1, 1)
-		p.Gang = 1
+		p.Gang, p.MemoryMib = 1, spec.Profile.MemoryMiB
 		four = append(four, p)
 	}
 	w.must(place(four...))
@@ -195,7 +195,6 @@ func TestPreempt_HoldEnds(t *testing.T) {
 		"claimant killed": func(w *world, _, bens model.JobID) { w.must(killJob(bens)) },
 		"worker drained":  func(w *world, _, _ model.JobID) { w.must(drain(model.Drain{}, "w1")) },
 		"policy changed":  func(w *world, _, _ model.JobID) { w.must(setting(model.SettingPolicy, "fifo")) },
-		"victim is stuck": func(w *world, anns, _ model.JobID) { w.report1("w1", stateReport(anns, 3, model.ExecutorStuck)) },
 		"expired": func(w *world, _, bens model.JobID) {
 			w.tick = w.app(bens).Holds[0].UntilTick + 1
 			w.must(expireJobs(w.v().Due(w.tick)[0]))
@@ -209,6 +208,22 @@ func TestPreempt_HoldEnds(t *testing.T) {
 				t.Errorf("holds = %+v, want none", w.app(bens).Holds)
 			}
 		})
+	}
+}
+
+func TestPreempt_StuckVictimEndsOnlyHoldsThatNeedItsMemory(t *testing.T) {
+	t.Parallel()
+	for _, fillsMemory := range []bool{false, true} {
+		spec := serviceSpec(4)
+		if fillsMemory {
+			spec.Profile.MemoryMiB = newWorld(t).withWorkers(1, 4).worker("w1").Offer.MemoryMiB / 4
+		}
+		w, anns, bens := contended(t, spec)
+		w.claimed(takes(bens, 1, anns, 3))
+		w.report1("w1", stateReport(anns, 3, model.ExecutorStuck))
+		if ended := len(w.app(bens).Holds) == 0; ended != fillsMemory {
+			t.Errorf("with the memory full: %t, got the holds %+v", fillsMemory, w.app(bens).Holds)
+		}
 	}
 }
 

@@ -173,8 +173,9 @@ type Hold struct {
 	ReservedTick int64
 }
 
-// HoldSlackMs is how long a hold outlasts the time that its victims have to exit.
-const HoldSlackMs = 30_000
+// HoldSlackMs is how long a hold outlasts the time that its victims have to exit. That time is longer for a
+// handover, which must not use up all of the slack.
+const HoldSlackMs = HandoverMs + 15_000
 
 // Claim is a scheduling decision to preempt executors for one executor, one gang or one driver. The
 // FSM applies it atomically and sets UntilTick.
