@@ -38,7 +38,7 @@ type Keeps string
 // The values of Keeps. A driver need not report KeepsData for an executor of the full size.
 const (
 	KeepsNothing Keeps = ""
-	// KeepsData stands for cached blocks, shuffle output that is still needed, or a task that may outlast a pause.
+	// KeepsData stands for cached blocks, or shuffle output that is still needed.
 	KeepsData Keeps = "data"
 	// KeepsStream means that the job runs a streaming query, whose state the executor may hold.
 	KeepsStream Keeps = "stream"

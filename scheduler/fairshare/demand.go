@@ -29,6 +29,9 @@ type Demand struct {
 	// EndsOverbooking is set if the victims must also free the cores by which their worker is overbooked. DemandOf
 	// does not set it.
 	EndsOverbooking bool
+	// MayStallStream is set if a stream's only executor may stop before its replacement has started. DemandOf does not
+	// set it.
+	MayStallStream bool
 }
 
 // MinCores returns the fewest cores with which one process can start.

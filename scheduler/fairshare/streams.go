@@ -13,12 +13,13 @@ func (tr *Trial) runsStream(e *model.Executor) bool {
 
 // isLastOfStream reports whether a stream would have no executor without so many victims, among which is this one.
 // Only the default profile counts, because a driver could otherwise protect all of its executors by giving each its
-// own profile.
+// own profile. A gang does not count, because it cannot shrink.
 func (tr *Trial) isLastOfStream(victim *model.Executor, victimsOfJob int) bool {
 	if victim.Profile != model.ProfileDefault || !victim.State.Live() {
 		return false
 	}
-	return tr.runsStream(victim) && tr.Job(victim.Job).Live[victim.Profile] <= victimsOfJob
+	job := tr.Job(victim.Job)
+	return tr.runsStream(victim) && job.Spec.MinExecutors <= 1 && job.Live[victim.Profile] <= victimsOfJob
 }
 
 // countStream adds a stream's only executor to its owner's streams, with the size to which a handover could shrink it.
@@ -30,6 +31,9 @@ func (tr *Trial) countStream(e *model.Executor) {
 	}
 	tr.streams[job.Tenant()] = tr.streams[job.Tenant()].Plus(1, size)
 }
+
+// HasStreams reports whether some stream has only one executor.
+func (tr *Trial) HasStreams() bool { return len(tr.streams) > 0 }
 
 // HasMemoryForHandover reports whether the smallest executor of a job fits beside one that it would replace.
 func (tr *Trial) HasMemoryForHandover(e *model.Executor) bool {
@@ -48,10 +52,8 @@ func (tr *Trial) NeedsHandover(victim *model.Executor, victimsOfJob int) bool {
 	return tr.ratio(owner, tr.streams[owner]).Dominant <= 1
 }
 
-// keepsStreamRunning reports whether a victim's job keeps an executor, or is no stream.
-//
-// The replacement must fit beside the victim, unless the claimant has no process. That one would wait for ever,
-// whereas the stream only waits for its replacement to start.
+// keepsStreamRunning reports whether a victim's job keeps an executor, or is no stream. The replacement must fit
+// beside the victim, unless the demand MayStallStream.
 func (ef *Effect) keepsStreamRunning(victim *model.Executor) bool {
 	tr := ef.trial
 	if !tr.NeedsHandover(victim, ef.CountLiveVictims(victim.Job, victim.Profile)) {
@@ -62,7 +64,7 @@ func (ef *Effect) keepsStreamRunning(victim *model.Executor) bool {
 			continue
 		}
 		size := tr.Job(victim.Job).Profiles[victim.Profile].Amount(r.Hold.Cores)
-		if ef.demand.CannotRun || size.MemoryMiB <= tr.FreeMiB(r.Hold.Worker) {
+		if ef.demand.MayStallStream || size.MemoryMiB <= tr.FreeMiB(r.Hold.Worker) {
 			return true
 		}
 	}

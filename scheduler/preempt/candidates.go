@@ -111,6 +111,7 @@ type progressKey struct {
 	patient         bool
 	isNew           bool
 	endsOverbooking bool
+	mayStallStream  bool
 	// job is set if the request may preempt other Spark jobs of its tenant, which depends on the claimant itself.
 	job model.JobID
 }
@@ -125,6 +126,7 @@ func (s *Search) progressKey(req *request) progressKey {
 		patient:         req.patient,
 		isNew:           req.isNew,
 		endsOverbooking: req.EndsOverbooking,
+		mayStallStream:  req.MayStallStream,
 	}
 	job := s.trial.Job(req.Claimant)
 	likeOtherDrivers := job.IsDriver() && !scheduler.Urgent(job)

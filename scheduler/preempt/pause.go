@@ -24,6 +24,11 @@ func IsPatient(job *model.Job, profile int) bool {
 // after the start of its oldest executor. The length of its present wait would not do, because dynamic allocation
 // withdraws a job's request at the end of each stage.
 func PatientUntil(v View, id model.JobID) int64 {
+	return firstPlacedTick(v, id) + v.Settings().ShareAfterMs()
+}
+
+// firstPlacedTick returns when a job's oldest live executor was placed, or the present tick if it has none.
+func firstPlacedTick(v View, id model.JobID) int64 {
 	oldest := v.Tick()
 	v.ExecutorsOf(id, func(e *model.Executor) bool {
 		if e.State.Live() {
@@ -31,7 +36,7 @@ func PatientUntil(v View, id model.JobID) int64 {
 		}
 		return !e.State.Live()
 	})
-	return oldest + v.Settings().ShareAfterMs()
+	return oldest
 }
 
 // awaitsTasksOf reports whether a request must leave a process alone in the present stage.
@@ -43,6 +48,8 @@ func (s *Search) awaitsTasksOf(req *request, process *model.Executor) bool {
 	switch {
 	case s.queueOf(job).Priority != s.settings.Queue(req.Tenant.Queue).Priority:
 		return false
+	case req.isNew && process.PausedFor == process.Job && !process.Idle:
+		return true // its pause may be for a merge, which kills no task
 	case process.Paused():
 		return s.stage == readyVictims && !s.isReady(process)
 	case req.isNew:
@@ -54,11 +61,16 @@ func (s *Search) awaitsTasksOf(req *request, process *model.Executor) bool {
 // isReady reports whether a live process can stop without a pause, or without a longer one.
 func (s *Search) isReady(process *model.Executor) bool {
 	if process.Paused() {
-		return process.Idle || s.v.Tick() >= process.PausedTick+s.settings.TaskGraceMs()
+		return process.Idle || s.hasOutlastedPause(process)
 	}
 	// A stream's only executor runs tasks until its replacement takes over.
 	needsPause := process.State == model.ExecutorRunning && !s.trial.NeedsHandover(process, 1)
 	return !needsPause || !s.trial.Job(process.Job).CanPause()
+}
+
+// hasOutlastedPause reports whether a process still runs tasks that have had all of their time to finish.
+func (s *Search) hasOutlastedPause(process *model.Executor) bool {
+	return process.Paused() && !process.Idle && s.v.Tick() >= process.PausedTick+s.settings.TaskGraceMs()
 }
 
 // planPauses finds the executors that the patient waits will preempt once those have finished their tasks. It reports

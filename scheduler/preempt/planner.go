@@ -74,6 +74,8 @@ type Planner struct {
 	pauseNeededAt map[model.ExecutorRef]int64
 	// nextPauseSearchAt is the tick before which no wave searches for pauses or resizes.
 	nextPauseSearchAt int64
+	// mergesPostponed has, for some jobs, the tick before which their executors are not merged: see mergeRetryMs.
+	mergesPostponed map[model.JobID]int64
 }
 
 // Pass runs one scheduling pass with ix, and notes which work waits.
@@ -176,7 +178,14 @@ func (p *Planner) searchPatiently(s *Search, due map[model.Tenant][]*wait) []mod
 		p.nextPauseSearchAt = s.v.Tick() + longPauseSearchIntervalMs
 	}
 	s.resetSteps()
+	s.mergesPostponed = make(map[model.JobID]int64)
+	for id, until := range p.mergesPostponed {
+		if s.v.Tick() < until {
+			s.mergesPostponed[id] = until
+		}
+	}
 	resizes := s.planResizes()
+	p.mergesPostponed = s.mergesPostponed
 	pauses := p.updatePauses(s, finished)
 	p.unsettled = s.unsettled || len(p.pauseNeededAt) > 0
 	return slices.Concat(resizes, pauses)

@@ -8,6 +8,10 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
+// mergeRetryMs is how long a job's executors are not merged after one of its tasks has outlasted a pause. A merge is
+// not worth the loss of a task, and each further pause would leave cores idle.
+const mergeRetryMs = 60 * 60 * 1000
+
 // planResizes returns the claims that end overbooking, and those that merge small executors. Like a patient job, it
 // first has the executors paused. It must follow the search for all other claims, whose victims may be enough.
 func (s *Search) planResizes() (claims []model.Claim) {
@@ -125,12 +129,22 @@ func hasSmallExecutors(job *model.Job) bool {
 // the job's cores are affected.
 func (s *Search) mergeExecutors(id model.JobID) (claims []model.Claim) {
 	s.unsettled = true
+	if until, postponed := s.mergesPostponed[id]; postponed {
+		s.wakeAtTick(until)
+		return nil
+	}
 	job := s.trial.Job(id)
 	if job.InBarrier || job.AwaitsBarrier || job.Spec.MinExecutors > 1 || !fairshare.Splits(job, model.ProfileDefault) {
 		return nil
 	}
 	mostCores, affectedCores := max(job.LiveCores/4, 1), job.CoresLeaving
-	for _, group := range s.groupsToMerge(job) {
+	groups := s.groupsToMerge(job)
+	if slices.ContainsFunc(slices.Concat(groups...), s.hasOutlastedPause) {
+		s.mergesPostponed[id] = s.v.Tick() + mergeRetryMs
+		s.wakeAtTick(s.mergesPostponed[id])
+		return nil
+	}
+	for _, group := range groups {
 		var freed model.Amount
 		for _, e := range group {
 			freed = freed.Plus(1, e.Amount())
@@ -175,8 +189,7 @@ func (s *Search) groupsToMerge(job *model.Job) (groups [][]*model.Executor) {
 	return groups
 }
 
-// mayMerge reports whether an executor is small, and its job would lose nothing with it: no data, and no task that
-// may outlast a pause.
+// mayMerge reports whether an executor is small, and its job would lose no data with it.
 func (s *Search) mayMerge(job *model.Job, e *model.Executor) bool {
 	isSmall := e.Profile == model.ProfileDefault && e.Cores < job.Spec.Profile.Cores
 	if !isSmall || e.State != model.ExecutorRunning || s.isVictim[e] {

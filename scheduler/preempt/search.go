@@ -28,6 +28,8 @@ type Search struct {
 	hasOverbooking bool // some worker was overbooked at the start of the wave
 	// unsettled is set if a worker is overbooked, or a job has small executors.
 	unsettled bool
+	// mergesPostponed is Planner.mergesPostponed, which planResizes reads and adds to.
+	mergesPostponed map[model.JobID]int64
 
 	// What the claims of the wave have changed so far.
 	trial          *fairshare.Trial
@@ -126,9 +128,20 @@ func (d draft) withVictim(victim *model.Executor) draft {
 	return d
 }
 
-// find returns the next claim for a request, without adding it to the wave. It first finds the smallest
-// claim that is of use, one process or one gang, and then enlarges it where that saves preemptions.
+// find returns the next claim for a request, without adding it to the wave. It stalls a stream only for a claimant
+// that has no process and no other victim, because that claimant would wait for ever.
 func (s *Search) find(req *request) (draft, bool) {
+	found, ok := s.findOnce(req)
+	if ok || !req.CannotRun || !s.trial.HasStreams() {
+		return found, ok
+	}
+	req.MayStallStream = true
+	return s.findOnce(req)
+}
+
+// findOnce first finds the smallest claim that is of use, one process or one gang, and then enlarges it where that
+// saves preemptions.
+func (s *Search) findOnce(req *request) (draft, bool) {
 	closures := s.closed.againstClaims(s.v, req.Claimant)
 	req.barred = s.unions.addClosed(req.barred, closures)
 	if req.MaxProcesses == 0 || s.v.Tick() < req.NotBefore {

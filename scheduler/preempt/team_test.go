@@ -1,7 +1,6 @@
 package preempt_test
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -174,12 +173,8 @@ func (tm *team) runTasks(job *sparkJob) {
 			}
 			tasks[e.ID] = append(tasks[e.ID], task{tm.tick, tm.tick + 1000*seconds})
 		}
-		keeps := job.keeps
-		if len(tasks[e.ID]) > 0 && tm.tick-tasks[e.ID][0].startTick > 300_000 {
-			keeps = cmp.Or(keeps, model.KeepsData)
-		}
-		if idle := e.Paused() && len(tasks[e.ID]) == 0; idle != e.Idle || keeps != e.Keeps {
-			activity := &replogv1.Activity{Executor: int32(e.ID), Idle: idle, Keeps: string(keeps)}
+		if idle := e.Paused() && len(tasks[e.ID]) == 0; idle != e.Idle || job.keeps != e.Keeps {
+			activity := &replogv1.Activity{Executor: int32(e.ID), Idle: idle, Keeps: string(job.keeps)}
 			report.GetSetTargets().Activities = append(report.GetSetTargets().Activities, activity)
 		}
 	}

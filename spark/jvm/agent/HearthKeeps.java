@@ -19,9 +19,6 @@ import scala.collection.Iterator;
 class HearthKeeps extends SparkListener {
   private static final long LINGER_NANOS = TimeUnit.MINUTES.toNanos(1L);
 
-  /** Half of the time that a paused executor gets by default to finish its tasks. */
-  private static final long LONG_TASK_MS = TimeUnit.MINUTES.toMillis(5L);
-
   private final SparkContext context;
 
   /** The IDs of the registered executors. */
@@ -49,9 +46,6 @@ class HearthKeeps extends SparkListener {
     final Map cached = new HashMap();
 
     final BitSet shuffles = new BitSet();
-
-    /** The TaskInfo of each running task. */
-    final Map tasks = new HashMap();
 
     long neededUntil = System.nanoTime();
   }
@@ -124,21 +118,12 @@ class HearthKeeps extends SparkListener {
     shuffleOfStage.remove(Integer.valueOf(event.stageInfo().stageId()));
   }
 
-  public synchronized void onTaskStart(SparkListenerTaskStart event) {
-    TaskInfo task = event.taskInfo();
-    Contents contents = (Contents) small.get(task.executorId());
-    if (contents != null) {
-      contents.tasks.put(Long.valueOf(task.taskId()), task);
-    }
-  }
-
   public synchronized void onTaskEnd(SparkListenerTaskEnd event) {
     TaskInfo task = event.taskInfo();
     Contents contents = task == null ? null : (Contents) small.get(task.executorId());
     if (contents == null) {
       return;
     }
-    contents.tasks.remove(Long.valueOf(task.taskId()));
     Integer shuffle = (Integer) shuffleOfStage.get(Integer.valueOf(event.stageId()));
     if (shuffle != null && task.successful()) {
       contents.shuffles.set(shuffle.intValue());
@@ -202,20 +187,9 @@ class HearthKeeps extends SparkListener {
     }
     for (Object value : small.values()) {
       Contents contents = (Contents) value;
-      boolean hasBlocks = !contents.cached.isEmpty() || contents.shuffles.intersects(needed);
-      if (hasBlocks || hasLongTask(contents)) {
+      if (!contents.cached.isEmpty() || contents.shuffles.intersects(needed)) {
         contents.neededUntil = now + LINGER_NANOS;
       }
     }
-  }
-
-  private static boolean hasLongTask(Contents contents) {
-    for (Object value : contents.tasks.values()) {
-      TaskInfo task = (TaskInfo) value;
-      if (!task.finished() && System.currentTimeMillis() - task.launchTime() > LONG_TASK_MS) {
-        return true;
-      }
-    }
-    return false;
   }
 }
