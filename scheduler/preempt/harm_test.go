@@ -63,6 +63,22 @@ func TestHarm_ShortJobsDisturbNobody(t *testing.T) {
 	}
 }
 
+func TestHarm_JobThatAsksForOneExecutorStartsWithOne(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	tm.start(tasksOf("ann", 120))
+	tm.run(30)
+	job := tm.start(sparkJob{user: "bob", tasks: 4, taskSeconds: 40})
+	tm.run(15)
+	if got := tm.job(job.app).NextExecutor; got != 1 {
+		t.Errorf("got %d executors in the first seconds, want 1: %s", got, tm.layout())
+	}
+	tm.run(10)
+	if got := tm.cores(job); got != 4 {
+		t.Errorf("got %d cores for four slow tasks, want 4: %s", got, tm.layout())
+	}
+}
+
 func TestHarm_LongCompetitorWaitsForTasksAndThenLeavesFullExecutors(t *testing.T) {
 	t.Parallel()
 	for _, competitor := range []string{"ann", "bob"} {
@@ -76,8 +92,7 @@ func TestHarm_LongCompetitorWaitsForTasksAndThenLeavesFullExecutors(t *testing.T
 		}
 		tm.settles(fmt.Sprintf("ann:11 %s:11", competitor))
 		tm.stop(other)
-		long.taskSeconds = 120 // an executor with a task of over five minutes is not replaced
-		tm.run(540)
+		tm.run(4 * 540)
 		tm.settles("ann:23")
 		if got := strings.Count(tm.layout(), "a4"); got != 5 || long.lostTasks > 0 {
 			t.Errorf("beside %s, ann has lost %d tasks, and has %s", competitor, long.lostTasks, tm.layout())
@@ -191,24 +206,106 @@ func TestHarm_WhatCannotProgressKeepsTheShortGrace(t *testing.T) {
 	}
 }
 
+// startFragmented starts a job on one worker of 8 cores, half of which become free one after the other.
+func startFragmented(t *testing.T, job sparkJob) (*team, *sparkJob) {
+	t.Helper()
+	tm := newTeam(newCluster(t), 4096, 8)
+	var others []model.JobID
+	for range 4 {
+		others = append(others, tm.must(submitJob(serviceSpec(1))).Job)
+	}
+	tm.run(2)
+	job.user, job.mode, job.tasks = "ann", clientMode, endless
+	started := tm.start(job)
+	for _, id := range others {
+		tm.run(15)
+		tm.must(killJob(id))
+	}
+	return tm, started
+}
+
 func TestHarm_ExecutorWithDataIsNotMerged(t *testing.T) {
 	t.Parallel()
 	for keeps, wantMerged := range map[model.Keeps]bool{model.KeepsNothing: true, model.KeepsData: false, model.KeepsStream: false} {
-		tm := newTeam(newCluster(t), 4096, 8)
-		var others []model.JobID
-		for range 4 {
-			others = append(others, tm.must(submitJob(serviceSpec(1))).Job)
-		}
-		tm.run(2)
-		tm.start(sparkJob{user: "ann", mode: clientMode, tasks: endless, taskSeconds: 20, keeps: keeps})
-		for _, id := range others {
-			tm.run(15)
-			tm.must(killJob(id))
-		}
+		tm, _ := startFragmented(t, sparkJob{taskSeconds: 20, keeps: keeps})
 		tm.settles("ann:8")
 		if merged := tm.layout() == "w1: a4 a4; "; merged != wantMerged {
 			t.Errorf("with %q: got %s", keeps, tm.layout())
 		}
+	}
+}
+
+func TestHarm_MergeKillsNoTaskAndRarelyPausesInVain(t *testing.T) {
+	t.Parallel()
+	tm, job := startFragmented(t, sparkJob{taskSeconds: endless})
+	tm.stepMs = 10_000
+	pausedMinutes := 0
+	for range 120 {
+		tm.run(60)
+		pausedMinutes += min(tm.paused(), 1)
+	}
+	if job.lostTasks > 0 || pausedMinutes < 15 || pausedMinutes > 22 {
+		t.Errorf("got %d lost tasks, and pauses for %d minutes; want none, and two of ten minutes", job.lostTasks, pausedMinutes)
+	}
+}
+
+func TestHarm_ShortJobKillsNoTaskThatIsPausedForAMerge(t *testing.T) {
+	t.Parallel()
+	tm, job := startFragmented(t, sparkJob{taskSeconds: endless})
+	for tm.paused() == 0 {
+		tm.run(1)
+	}
+	tm.run(580)
+	tm.finish(tm.start(sparkJob{user: "bob", mode: clientMode, tasks: 12, taskSeconds: 10}))
+	if job.lostTasks > 0 {
+		t.Errorf("ann has lost %d tasks, on %s", job.lostTasks, tm.layout())
+	}
+}
+
+func TestHarm_GangsThatClaimToBeStreamsYield(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	for i := range 6 {
+		spec := withCores(sparkSpec(), 2)
+		spec.Executors, spec.MinExecutors = 2, 2
+		spec.Spark.Identity, spec.Spark.JavaOpts = fmt.Sprint(i), []string{model.PausesOption}
+		report := targets(tm.must(submitJob(spec)).Job, 0, 2)
+		tm.run(3)
+		report.GetSetTargets().Activities = []*replogv1.Activity{
+			{Executor: 0, Keeps: string(model.KeepsStream)}, {Executor: 1, Keeps: string(model.KeepsStream)},
+		}
+		tm.must(report)
+	}
+	bobs := tm.must(fromUser("bob", submitJob(batchSpec(12, 12)))).Job
+	tm.run(120)
+	if got := tm.job(bobs).LiveCores; got != 12 {
+		t.Errorf("bob has %d cores, want 12", got)
+	}
+}
+
+// The free memory holds three such jobs. More cost Ann running tasks, but must not wait for them.
+func TestHarm_UsersArriveTogether(t *testing.T) {
+	t.Parallel()
+	for _, users := range []int{3, 10} {
+		tm := smallTeam(t)
+		long := tm.start(tasksOf("ann", 120))
+		tm.run(30)
+		var jobs []*sparkJob
+		for i := range users {
+			jobs = append(jobs, tm.start(shortJob(fmt.Sprint("user", i))))
+		}
+		var seconds int64
+		for _, job := range jobs {
+			seconds += tm.finish(job)
+		}
+		t.Logf("%d users have finished after %d s, and ann has lost %d tasks", users, seconds, long.lostTasks)
+		if seconds > 30 {
+			t.Errorf("%d users took %d s, want at most 30 s", users, seconds)
+		}
+		if users == 3 && long.lostTasks > 0 {
+			t.Errorf("three users cost ann %d tasks", long.lostTasks)
+		}
+		tm.settles("ann:23")
 	}
 }
 

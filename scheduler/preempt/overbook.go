@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // overbook returns the claims with which Spark jobs start or grow on busy cores, where memory is free. Nothing is
@@ -105,9 +106,20 @@ func (s *Search) mayOverbook(req *request) bool {
 	if model.CoresWithHolds(job) == 0 {
 		return s.trial.OwedAStart(&req.Demand) && req.MinCores() <= s.trial.Levels[req.Tenant.Queue].User.Cores
 	}
+	if job.Targets[req.Profile] == 1 && s.firstExecutorMayDo(job) {
+		return false
+	}
 	askedAt := max(job.SubmittedTick, job.RaisedTick)
 	belowLevel := model.CoresWithHolds(job) < s.trial.Levels.OfJob(job)
 	return belowLevel && s.v.Tick() < askedAt+s.settings.ShareAfterMs()
+}
+
+// firstExecutorMayDo reports whether a job may yet finish on its first executor, even if that is smaller than it has
+// asked for. Further small ones would only start JVMs for a short job, and take the memory that the next job needs.
+func (s *Search) firstExecutorMayDo(job *model.Job) bool {
+	until := firstPlacedTick(s.v, job.ID) + s.settings.ShareAfterMs()/4
+	s.wakeAtTick(until)
+	return s.v.Tick() < until
 }
 
 // SharesCores reports whether the processes of a profile may start on cores that others still use. Those of Spark
@@ -127,7 +139,7 @@ func (s *Search) workersToOverbook(req *request) (workers []*worker) {
 			continue
 		}
 		_, suitable := s.suitableWorker(req, w.ID, size.Cores)
-		if suitable && s.coresBesideDrivers(w) >= size.Cores && s.runsOnlyPeers(w, priority) && !s.hasStuckVictim(w) {
+		if suitable && s.coresBesideDrivers(w) >= size.Cores && s.runsOnlyPeers(w, priority) {
 			workers = append(workers, w)
 		}
 	}
@@ -142,14 +154,6 @@ func (s *Search) workersToOverbook(req *request) (workers []*worker) {
 
 func (s *Search) coresLeftToBook(w *worker) int {
 	return s.trial.Room(w.ID).Cores + w.Offer.MaxBookedCores() - w.Offer.Cores
-}
-
-// hasStuckVictim reports whether a preempted process on a worker is STUCK. The FSM then drops every hold that
-// overbooks the worker, so a job would repeat its claim in each wave and never preempt.
-func (s *Search) hasStuckVictim(w *worker) bool {
-	return slices.ContainsFunc(s.processesOn(w), func(process jobProcess) bool {
-		return process.PreemptTick > 0 && process.State == model.ExecutorStuck
-	})
 }
 
 // runsOnlyPeers reports whether all work on a worker is preemptible and has the given priority. A higher priority must
@@ -215,7 +219,7 @@ func (s *Search) coresToBorrow(app *model.Job, w *worker) int {
 	lent, shortfall := s.trial.Room(w.ID).Cores, 0
 	for _, process := range s.processesOn(w) {
 		s.visits++
-		if process.job.IsDriver() || process.Job == app.ID || !s.trial.MayShrink(process.Executor, 1) {
+		if process.job.IsDriver() || process.Job == app.ID || !s.couldGiveUpCores(process.Executor) {
 			continue
 		}
 		if lacks := s.trial.Shortfall(app, s.trial.Job(process.Job)); lacks > 0 {
@@ -224,6 +228,16 @@ func (s *Search) coresToBorrow(app *model.Job, w *worker) int {
 		}
 	}
 	return max(min(lent, shortfall), 0)
+}
+
+// couldGiveUpCores reports whether a resize could take cores from a process. One that cannot be split loses all of
+// them, so its job must have another.
+func (s *Search) couldGiveUpCores(process *model.Executor) bool {
+	job := s.trial.Job(process.Job)
+	if fairshare.Splits(job, process.Profile) {
+		return s.trial.MayShrink(process, 1)
+	}
+	return job.LiveCores > process.Cores && s.trial.MayShrink(process, process.Cores)
 }
 
 // memoryForHandover returns the memory that a stream on a worker needs in order to shrink its only executor. Without

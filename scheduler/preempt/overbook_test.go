@@ -23,7 +23,6 @@ func (tm *team) stickVictim() {
 	tm.t.Fatalf("nothing was preempted: %s", tm.layout())
 }
 
-// The FSM drops the holds of an overbooked worker that has a STUCK victim.
 func TestOverbook_JobStartsBesideStuckVictim(t *testing.T) {
 	t.Parallel()
 	tm := newTeam(newCluster(t), 4096, 16)
@@ -57,5 +56,33 @@ func TestOverbook_DriversAloneNeverExceedWorker(t *testing.T) {
 	})
 	if cores > 4 {
 		t.Errorf("drivers have %d cores on a worker with 4", cores)
+	}
+}
+
+func TestOverbook_StuckVictimCostsNoFurtherOne(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 8192, 16)
+	tm.start(tasksOf("ann", 540))
+	tm.run(30)
+	tm.start(tasksOf("bob", 540))
+	tm.run(20)
+	tm.stickVictim()
+	before := tm.victims
+	tm.run(30)
+	if got := tm.v().At(tm.tick).Allocated(model.UserScope("cy")).Cores; got != 1 || tm.victims > before {
+		t.Errorf("cy has %d cores after %d further victims, on %s", got, tm.victims-before, tm.layout())
+	}
+}
+
+// Nothing could end such an overbooking.
+func TestOverbook_NoJobGrowsOnAnExecutorThatCannotShrink(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 8192, 16)
+	tm.start(sparkJob{user: "ann", mode: clientMode, tasks: endless, taskSeconds: 20, conf: "spark.executor.cores=16 spark.executor.memory=4g"})
+	tm.run(30)
+	bobs := tm.start(tasksOf("bob", 20))
+	tm.run(120)
+	if got := tm.job(bobs.app).NextExecutor; got != 1 {
+		t.Errorf("bob has got %d executors, want 1: %s", got, tm.layout())
 	}
 }
