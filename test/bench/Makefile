@@ -117,9 +117,9 @@ busy: build build-before install-spark install-yarn ## Spark jobs that share a c
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_YARN=$(CACHE)/peers/yarn \
 		HEARTH_BENCH_BEFORE=$(if $(BEFORE),$(OLD)/hearth) $(SPARK_TEST) -run '^TestBusy_Benchmark$$/$(ONLY)'
 
-harm: build install-spark ## a job with long tasks beside short jobs (ONLY=one or three, the number of workers)
+harm: build build-before install-spark ## jobs beside long tasks (ONLY=one, three, cpu, or uneven or brief with BEFORE=revision)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
-		$(SPARK_TEST) -run '^TestHarm_Benchmark$$/$(ONLY)'
+		HEARTH_BENCH_BEFORE=$(if $(BEFORE),$(OLD)/hearth) $(SPARK_TEST) -run '^TestHarm_Benchmark$$/$(ONLY)'
 
 TPCH_SCALE ?= 1
 
