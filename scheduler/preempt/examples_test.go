@@ -255,9 +255,9 @@ func reservationExamples() map[string]example {
 			atMinute(2, "ann:4 bob1:reserved bob2:4", submits("bob2", batchWith(4))),
 			atMinute(10, "bob1:8 bob2:reserved", succeeds("ann")),
 		}},
-		"rule 14/older work/8 cores": olderWork(8, "ann1:4 ann2:8 bob:4"),
-		"rule 14/older work/9 cores": olderWork(9, "ann1:4 ann2:9 bob:3"),
-		"rule 15": {1, 8, "", []moment{
+		"plenty/older work/8 cores": olderWork(8, "ann1:4 ann2:8 bob:4"),
+		"plenty/older work/9 cores": olderWork(9, "ann1:4 ann2:9 bob:3"),
+		"closed workers": {1, 8, "", []moment{
 			atMinute(0, "ann:4 bob:reserved", submits("ann", batchWith(4)), submits("bob", batchWith(8))),
 			atMinute(10, "ann:4 bob:reserved cy:1", submits("cy", driverWith(1))),
 			atMinute(15, "bob:reserved cy:1", succeeds("ann")),
@@ -340,7 +340,7 @@ func levelExamples() map[string]example {
 			atMinute(1, "ann1:1 ann2:7", submits("ann2", batchWith(7))),
 			atMinute(2, "ann1:reserved ann2:7 bob:1", submits("bob", batchWith(1))),
 		}},
-		"rule 14/older work at the level": {1, 8, "", []moment{
+		"plenty/older work at the level": {1, 8, "", []moment{
 			atMinute(0, "ann1:4 bob1:4", submits("ann1", batchWith(4)), submits("bob1", batchWith(4))),
 			atMinute(1, "ann1:4 bob1:4 ann2:reserved", submits("ann2", batchWith(4))),
 			atMinute(2, "ann1:4 ann2:reserved bob2:4", succeeds("bob1"), submits("bob2", serviceSpec(8))),
@@ -365,13 +365,13 @@ func driverReservationExamples() map[string]example {
 			atMinute(2, "ann1:1 bob:2 ann2:reserved ann3:1", registers("ann3", "ann1", batchWith(1))),
 			atMinute(3, "ann1:1 ann2:reserved ann3:1", succeeds("bob")),
 		}},
-		"rule 15/executors of a driver": {1, 8, "queue.safe.preemptible=false", []moment{
+		"closed workers/executors of a driver": {1, 8, "queue.safe.preemptible=false", []moment{
 			atMinute(0, "ann:4 bob:reserved", submits("ann", batchWith(4)), submits("bob", batchWith(8))),
 			atMinute(10, "ann:4 bob:reserved cy1:1", submits("cy1", protected)),
 			atMinute(11, "bob:reserved cy1:1", succeeds("ann")),
 			atMinute(12, "bob:reserved cy1:1 cy2:2", registers("cy2", "cy1", batchWith(2))),
 		}},
-		"rule 15/waiter with older work": {1, 8, "", []moment{
+		"closed workers/waiter with older work": {1, 8, "", []moment{
 			atMinute(0, "bob1:1 ann:4", submits("bob1", batchWith(1)), submits("ann", batchWith(4))),
 			atMinute(1, "bob1:1 ann:4 bob2:reserved", submits("bob2", batchWith(7))),
 			atMinute(10, "bob1:1 ann:4 bob2:reserved cy:1", submits("cy", driverWith(1))),
