@@ -15,9 +15,11 @@ const (
 	anyVictims
 )
 
-// IsPatient reports whether a job can wait for the tasks of its victims, if it wants executors of a profile.
+// IsPatient reports whether a job can wait for the tasks of its victims, if it wants executors of a profile. A hold
+// counts as an executor, because the job has only holds while its last executors are being replaced.
 func IsPatient(job *model.Job, profile int) bool {
-	return job.IsSparkApp() && job.Live[profile] > 0 && !job.AwaitsBarrier && SharesCores(job, profile)
+	hasExecutor := job.Live[profile]+model.HoldCount(job, profile) > 0
+	return job.IsSparkApp() && hasExecutor && !job.AwaitsBarrier && SharesCores(job, profile)
 }
 
 // PatientUntil returns the tick until which a patient job disturbs no Spark job of its priority. That is ShareAfterMs

@@ -173,7 +173,7 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 		}
 		s.victims++
 		s.victimCores += e.Cores
-		if len(waiter.Live) == 0 {
+		if model.CoresWithHolds(waiter) == 0 {
 			s.urgentVictims++
 		}
 		borrowed := reserved > 0 && cmp.Or(e.ReservedTick, e.PlacedTick) > reserved

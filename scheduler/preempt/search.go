@@ -129,10 +129,10 @@ func (d draft) withVictim(victim *model.Executor) draft {
 }
 
 // find returns the next claim for a request, without adding it to the wave. It stalls a stream only for a claimant
-// that has no process and no other victim, because that claimant would wait for ever.
+// that has yet to start and has no other victim, because that claimant would never run.
 func (s *Search) find(req *request) (draft, bool) {
 	found, ok := s.findOnce(req)
-	if ok || !req.CannotRun || !s.trial.HasStreams() {
+	if ok || !req.NeverRan || !s.trial.HasStreams() {
 		return found, ok
 	}
 	req.MayStallStream = true
