@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
@@ -200,6 +202,121 @@ func TestSparkSharing_StreamKeepsItsStateBesideItsOwnersLongJob(t *testing.T) {
 		wantPreempted(t, c, stream.App, 1) // its executor was split, and then left alone
 		exitDriver(t, long)
 		exitDriver(t, stream)
+	})
+}
+
+// awaitExecutorSizes waits until a job's running executors have the given cores, in descending order.
+func awaitExecutorSizes(t *testing.T, c *e2e.Cluster, app model.JobID, want ...int) {
+	t.Helper()
+	e2e.Eventually(t, e2e.SparkWithin, fmt.Sprint("the job has executors of ", want, " cores"), func() string {
+		<-time.After(time.Second)
+		var sizes []int
+		for _, e := range e2e.RunningExecutors(c.Describe(t, app)) {
+			sizes = append(sizes, e.Cores)
+		}
+		slices.Sort(sizes)
+		slices.Reverse(sizes)
+		if !slices.Equal(sizes, want) {
+			return fmt.Sprint("it has ", sizes)
+		}
+		return ""
+	})
+}
+
+func TestSparkSharing_LongJobKeepsExecutorsOfTheFullSize(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := sharedCluster(t, s, e2e.Size{Masters: 1, Workers: 2, Cores: 8, Memory: "32g"})
+		long := startInClusterMode(t, s, c.Env(c.MasterList))
+		long.Eval(t, longJob)
+		awaitExecutorSizes(t, c, long.App, 4, 4, 4, 3)
+		for range 6 {
+			finishSmallJob(t, startInClusterMode(t, s, c.Env(c.MasterList)))
+		}
+		wantPreempted(t, c, long.App, 0)
+
+		c.Run(t, "settings", "set", "preempt_after=1s").WantCode(t, 0) // shares then converge after 12 s
+		competitor := startInClusterMode(t, s, c.Env(c.MasterList))
+		competitor.Eval(t, longJob)
+		e2e.Eventually(t, e2e.SparkWithin, "the long job shrinks to its share", func() string {
+			<-time.After(time.Second)
+			if v := c.Describe(t, long.App); coresOf(v) != 7 {
+				return fmt.Sprint("it has ", coresOf(v), " cores")
+			}
+			return ""
+		})
+		exitDriver(t, competitor)
+		awaitExecutorSizes(t, c, long.App, 4, 4, 4, 3)
+		long.Want(t, "lost_tasks()", "0")
+		exitDriver(t, long)
+	})
+}
+
+// coresOf returns the cores of a job's running executors.
+func coresOf(v api.JobView) (cores int) {
+	for _, e := range e2e.RunningExecutors(v) {
+		cores += e.Cores
+	}
+	return cores
+}
+
+func TestSparkSharing_StreamKeepsAnExecutorBesideThreeLongJobs(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := sharedCluster(t, s, e2e.Size{Masters: 1, Workers: 2, Cores: 8, Memory: "32g"})
+		stream := startInClusterMode(t, s, c.Env(c.MasterList))
+		stream.Eval(t, "fewest = watch_executors()")
+		stream.Want(t, fmt.Sprintf("query = start_stream(%q); await_batches(query, 3)", t.TempDir()), "true")
+		var long []*e2e.SparkDriver
+		for range 3 {
+			d := startInClusterMode(t, s, c.Env(c.MasterList))
+			d.Eval(t, longJob)
+			long = append(long, d)
+		}
+		awaitRunningTasks(t, 8, long...)
+		stream.Want(t, "time.sleep(60); await_batches(query, 4)", "true") // the jobs preempt only after a minute
+		stream.Want(t, "fewest()", "1")
+		t.Logf("the longest time between two batches was %s s", stream.Eval(t, "longest_pause(query)"))
+		for _, d := range append(long, stream) {
+			exitDriver(t, d)
+		}
+	})
+}
+
+func TestSparkSharing_StreamShrinksByAHandover(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := sharedCluster(t, s, e2e.Size{Masters: 1, Workers: 1, Cores: 2})
+		c.Run(t, "settings", "set", "preempt_after=1s").WantCode(t, 0)
+		small := e2e.SparkConf{
+			"spark.executor.memory":                "1g", // the default leaves no room on a worker of two cores
+			"spark.dynamicAllocation.minExecutors": "1",  // a stream that asks for nothing just shares its cores
+		}
+		stream := startInClientMode(t, s, c, small)
+		stream.Eval(t, "fewest = watch_executors()")
+		stream.Want(t, fmt.Sprintf("query = start_stream(%q); await_batches(query, 2)", t.TempDir()), "true")
+		long := startInClientMode(t, s, c, small)
+		long.Eval(t, longJob)
+		awaitExecutorSizes(t, c, stream.App, 1)
+		stream.Want(t, "await_batches(query, 3)", "true")
+		stream.Want(t, "fewest()", "1")
+		t.Logf("the longest time between two batches was %s s", stream.Eval(t, "longest_pause(query)"))
+		exitDriver(t, long)
+		exitDriver(t, stream)
+	})
+}
+
+// XGBoost gives up long before the other job's tasks end, so its barrier stage must not wait for them.
+func TestSparkSharing_XGBoostTrainsBesideLongTasks(t *testing.T) {
+	python := e2e.PythonEnv(t, "xgboost") + "/bin/python"
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := sharedCluster(t, s, e2e.Size{Masters: 1, Workers: 1, Cores: 8, Memory: "16g"})
+		long := startInClusterMode(t, s, c.Env(c.MasterList))
+		long.Eval(t, "sleep_in_background(100, 540)")
+		awaitRunningTasks(t, 7, long)
+		env, command := sparkSubmitWithFile(t, c, s)
+		command = append(command, e2e.SparkTestdata(t, "train.py"))
+		job := e2e.StartLogged(t, "train.py", append(env, "PYSPARK_PYTHON="+python), command...)
+		wantMatches(t, job.Succeed(t), "correct predictions: 300")
+		t.Logf("the long job has lost %s tasks", long.Eval(t, "lost_tasks()"))
+		exitDriver(t, long)
 	})
 }
 

@@ -1,6 +1,7 @@
 """Jobs for the tests in which Spark jobs share a cluster. A test evaluates this file in driver.py."""
 
 import concurrent.futures
+import datetime
 import pathlib
 import time
 
@@ -18,6 +19,30 @@ def sleep_in_background(tasks, seconds):
 def running_tasks():
     counts = sc._jsc.sc().taskScheduler().runningTasksByExecutors().values()
     return sum(map(int, counts.mkString(" ").split()))
+
+
+def lost_tasks():
+    """Returns the number of failed and killed tasks in the first job."""
+    job = sc._jsc.sc().statusStore().job(0)
+    return job.numFailedTasks() + job.numKilledTasks()
+
+
+def watch_executors():
+    """Waits for an executor. Returns a function that gives the fewest executors that could take tasks since then."""
+    backend, counts = sc._jsc.sc().schedulerBackend(), set()
+
+    def count():
+        return sum(map(backend.isExecutorActive, backend.getExecutorIds().mkString(" ").split()))
+
+    def watch():
+        while True:
+            counts.add(count())
+            time.sleep(0.2)
+
+    while count() == 0:
+        time.sleep(0.2)
+    watcher = background.submit(watch)
+    return lambda: watcher.result() if watcher.done() else min(counts)
 
 
 def barrier(tasks, gate="/"):
@@ -55,3 +80,9 @@ def await_batches(query, batches):
         query.awaitTermination(1)  # raises the error of a failed query
     totals = SparkSession(sc).table("totals").first()
     return totals["count"] == totals["expected"]
+
+
+def longest_pause(query):
+    """Returns the most seconds between the starts of two recent batches, after the first one."""
+    starts = [datetime.datetime.fromisoformat(batch["timestamp"].rstrip("Z")) for batch in query.recentProgress[1:]]
+    return max((later - earlier).total_seconds() for earlier, later in zip(starts, starts[1:]))
