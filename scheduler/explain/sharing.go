@@ -125,7 +125,7 @@ func (x *Explainer) keepsOnlyExecutor(d *fairshare.Demand, a *model.Job) (keeps 
 		}
 		size := a.Profiles[e.Profile]
 		rest := size.CoresWithin(max(e.Cores-d.MinCores(), 0))
-		lacksMemory := !d.NeverRan && !trial.HasMemoryForHandover(e)
+		lacksMemory := !d.IsStart && !trial.HasMemoryForHandover(e)
 		keeps = !fairshare.Splits(a, e.Profile) || rest == 0 || lacksMemory
 		return false
 	})

@@ -24,8 +24,8 @@ type Demand struct {
 	// CannotRun is set if the claimant makes no progress without this demand: it has no process, or
 	// its gang is incomplete. An application that runs 2 executors and wants 10 can run.
 	CannotRun bool
-	// NeverRan is set if the claimant CannotRun, and is a driver or has not had an executor yet.
-	NeverRan bool
+	// IsStart is set if the claimant CannotRun, and is a driver, a notebook or a job that has not had an executor yet.
+	IsStart bool
 	// ReservedTick is when the claimant's reservation began, or 0. It is set only with CannotRun.
 	ReservedTick int64
 	// EndsOverbooking is set if the victims must also free the cores by which their worker is overbooked. DemandOf
@@ -92,7 +92,7 @@ func DemandOf(job *model.Job, profile int, settings model.Settings) Demand {
 	}
 	if len(job.Live) == 0 || gangIncomplete {
 		d.CannotRun = true
-		d.NeverRan = job.IsDriver() || job.NextExecutor == 0
+		d.IsStart = job.IsDriver() || job.IsNotebook() || job.NextExecutor == 0
 		d.ReservedTick = job.ReservedTick
 	}
 	return d

@@ -32,8 +32,8 @@ func (tr *Trial) countStream(e *model.Executor) {
 	tr.streams[job.Tenant()] = tr.streams[job.Tenant()].Plus(1, size)
 }
 
-// HasStreams reports whether some stream has only one executor.
-func (tr *Trial) HasStreams() bool { return len(tr.streams) > 0 }
+// HasStreams reports whether some stream has an executor.
+func (tr *Trial) HasStreams() bool { return tr.hasStreams }
 
 // HasMemoryForHandover reports whether the smallest executor of a job fits beside one that it would replace.
 func (tr *Trial) HasMemoryForHandover(e *model.Executor) bool {

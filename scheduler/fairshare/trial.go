@@ -58,6 +58,8 @@ type Trial struct {
 	byStart  map[model.Scope][]subtotal      // cache of subtotalsByStart
 	streams  map[model.Tenant]model.Amount   // the smallest executors that would keep a tenant's streams running
 
+	hasStreams bool
+
 	inBarrier map[model.Tenant][]model.JobID // cache of barrierYields
 }
 
@@ -87,6 +89,7 @@ func NewTrial(s State) *Trial {
 		if process.Shielded && process.State.Live() {
 			tr.addShielded(tr.Job(process.Job), process.Amount())
 		}
+		tr.hasStreams = tr.hasStreams || tr.runsStream(process)
 		if tr.isLastOfStream(process, 1) {
 			tr.countStream(process)
 		}

@@ -106,7 +106,7 @@ func (s *Search) mayOverbook(req *request) bool {
 	if model.CoresWithHolds(job) == 0 {
 		return s.trial.OwedAStart(&req.Demand) && req.MinCores() <= s.trial.Levels[req.Tenant.Queue].User.Cores
 	}
-	if job.Targets[req.Profile] == 1 && s.firstExecutorMayDo(job) {
+	if s.firstExecutorMayDo(job, req.Profile) {
 		return false
 	}
 	askedAt := max(job.SubmittedTick, job.RaisedTick)
@@ -116,7 +116,10 @@ func (s *Search) mayOverbook(req *request) bool {
 
 // firstExecutorMayDo reports whether a job may yet finish on its first executor, even if that is smaller than it has
 // asked for. Further small ones would only start JVMs for a short job, and take the memory that the next job needs.
-func (s *Search) firstExecutorMayDo(job *model.Job) bool {
+func (s *Search) firstExecutorMayDo(job *model.Job, profile int) bool {
+	if job.Targets[profile] != 1 || !IsPatient(job, profile) {
+		return false
+	}
 	until := firstPlacedTick(s.v, job.ID) + s.settings.ShareAfterMs()/4
 	s.wakeAtTick(until)
 	return s.v.Tick() < until
@@ -231,13 +234,14 @@ func (s *Search) coresToBorrow(app *model.Job, w *worker) int {
 }
 
 // couldGiveUpCores reports whether a resize could take cores from a process. One that cannot be split loses all of
-// them, so its job must have another.
+// them, so a Spark job must have another.
 func (s *Search) couldGiveUpCores(process *model.Executor) bool {
 	job := s.trial.Job(process.Job)
 	if fairshare.Splits(job, process.Profile) {
 		return s.trial.MayShrink(process, 1)
 	}
-	return job.LiveCores > process.Cores && s.trial.MayShrink(process, process.Cores)
+	isOnlyExecutor := job.IsSparkApp() && job.LiveCores == process.Cores
+	return !isOnlyExecutor && s.trial.MayShrink(process, process.Cores)
 }
 
 // memoryForHandover returns the memory that a stream on a worker needs in order to shrink its only executor. Without

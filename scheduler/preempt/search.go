@@ -132,10 +132,11 @@ func (d draft) withVictim(victim *model.Executor) draft {
 // that has yet to start and has no other victim, because that claimant would never run.
 func (s *Search) find(req *request) (draft, bool) {
 	found, ok := s.findOnce(req)
-	if ok || !req.NeverRan || !s.trial.HasStreams() {
+	if ok || !req.IsStart || !s.trial.HasStreams() {
 		return found, ok
 	}
 	req.MayStallStream = true
+	req.limitSearchFailedAtCores, req.weighedMembers = 0, nil
 	return s.findOnce(req)
 }
 

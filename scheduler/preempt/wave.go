@@ -169,6 +169,9 @@ func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
 	}
 	job := s.trial.Job(id) // with the holds that it has gained in this wave
 	for _, profile := range slices.Sorted(maps.Keys(job.Profiles)) {
+		if s.firstExecutorMayDo(job, profile) {
+			continue
+		}
 		req := s.claimableRequest(job, profile)
 		req.patient = req.MaxProcesses > 0 && IsPatient(job, profile)
 		if req.patient {
