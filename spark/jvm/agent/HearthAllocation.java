@@ -16,7 +16,6 @@ import org.apache.spark.api.plugin.*;
  * <ul>
  *   <li>HearthParallelism splits work for the cores that the job may get.
  *   <li>HearthPacer gives a large stage all its executors at once, and a tiny one no second.
- *   <li>HearthSmallWrites keeps a tiny table in few files.
  *   <li>HearthBarrierGate lets barrier stages run.
  *   <li>HearthStateKeeper keeps the executors that hold the state of a stream.
  *   <li>HearthIdleClock keeps smaller executors that Hearth would only replace.
@@ -78,7 +77,6 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
       }
       parallelism = new HearthParallelism(context);
       HearthBarrierGate.configure(conf);
-      addExtension(conf, "HearthSmallWrites");
     } catch (Throwable e) {
       warn(e);
     }

@@ -49,16 +49,11 @@ merged = shuffled.selectExpr("key", "spark_partition_id() AS part").where("key %
 print("a shuffle keeps a partition for each core:", len({row.part for row in merged}) >= cores)
 
 print("tiny table:", files_of(spark.range(200).where("id > 0")), "files")
-print("tiny list:", files_of(spark.createDataFrame([(n,) for n in range(200)], "n long")), "files")
-print("copy of small files:", files_of(small_files), "files")
 print("the user's partitions:", files_of(spark.range(0, 200, 1, 7)), "files")
-with_subquery = spark.sql("SELECT * FROM range(200) a WHERE EXISTS (SELECT 1 FROM range(300) b WHERE b.id > a.id)")
-print("subquery:", files_of(with_subquery), "files")
 
 if "SPARK_REMOTE" not in os.environ:
     sc = spark.sparkContext
     print("RDD:", sc.parallelize(range(1600)).getNumPartitions())
-    print("a step in Python:", files_of(sc.parallelize(range(200)).map(lambda n: (n,)).toDF("n long")), "files")
     print("reduceByKey:", sc.parallelize([(1, 1)], 500).reduceByKey(max).getNumPartitions())
 
 print("slow UDF:", files_of(spark.range(cores).select(udf(meet, "long", useArrow=False)("id") + 1)), "files")
