@@ -40,9 +40,9 @@ GO_FILES = git ls-files -co --exclude-standard '*.go' ':!*.pb.go'
 fmt: $(TOOLS)/gofumpt ## format Go files
 	$(GO_FILES) | xargs $(TOOLS)/gofumpt -w
 
-java: install-spark java-tools ## format the Java files in spark/jvm, and compile the agent
-	tools/format-java.sh
-	tools/build-agent.py $(CACHE)/spark/$(SPARK_VERSION)/pyspark spark/jvm/agent/agent.jar
+java: java-tools ## format and test the Maven project in spark/jvm, and update its committed jar
+	$(MVN) clean spotless:apply verify
+	cp spark/jvm/dist/target/hearth-spark.jar spark/jvm
 
 PROTO_TOOLS := $(TOOLS)/buf $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc $(TOOLS)/protoc-gen-openapiv2 $(TOOLS)/goverter $(TOOLS)/gofumpt
 

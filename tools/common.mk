@@ -130,7 +130,7 @@ SPARK_NEWEST   := 4.3.0
 SPARK_VERSIONS ?= 3.5.10 4.0.5 $(SPARK_NEWEST) 4.1.4
 # These get a smoke test, on one worker and in this order. It needs 4.1 to show that Hearth tells it from 4.2.
 SPARK_SMOKE    ?= 3.4.4 4.2.1 4.1.4
-# make ci also compiles spark/jvm with this one.
+# make ci also compiles spark/jvm against this one.
 SPARK_OLDEST   := 3.4.4
 # The release for targets that use only one.
 SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
@@ -138,6 +138,8 @@ SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
 .PHONY: install-spark java-tools
 java-tools: | install-spark # which installs Java
 	@$(call need,mvn,maven)
+
+MVN = mvn --batch-mode --quiet --file spark/jvm/pom.xml
 
 install-spark:
 	@tools/install-spark.sh $(SPARK_VERSION)

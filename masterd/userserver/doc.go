@@ -17,5 +17,5 @@
 //
 // This package does not enforce the idle timeout. For a Connect server, that is the setting
 // spark.connect_idle_timeout, whose default is in config/config.go. Package spark/connect puts it into the
-// driver's spec, and the server exits by itself (spark/jvm/server/ConnectServer.java). See ADRs 0029 and 0036.
+// driver's spec, and the server exits by itself (ConnectServer.java). See ADRs 0029 and 0036.
 package userserver

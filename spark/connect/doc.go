@@ -6,7 +6,7 @@
 // client reattaches to a query through any master. See docs/internals/adr/0029-spark-connect.md.
 //
 // A server's idle timeout is the master's setting spark.connect_idle_timeout (package config), which template.go
-// passes as an argument to the server's JVM, where spark/jvm/server/ConnectServer.java enforces it by exiting.
+// passes as an argument to the server's JVM, where ConnectServer.java enforces it by exiting.
 //
 // A finished application's History Server is the same kind of server: see [HistoryTemplate].
 package connect

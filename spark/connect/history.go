@@ -48,16 +48,14 @@ func (t HistoryTemplate) Spec(rec *model.HistoryRecord, site Site) (model.JobSpe
 	if !site.Settings.HasQueue(queue) {
 		queue = queueOf(rec.Principal, site.Settings)
 	}
-	source := jvm.HistoryUI.Source(version)
-	args := []string{source.Name, string(jvm.HistoryUI), string(rec.ID), milliseconds(t.IdleTimeout)}
+	args := []string{string(rec.ID), milliseconds(t.IdleTimeout)}
 	if !rec.EventLog.Archived() {
 		args = append(args, rec.EventLog.Dir)
 	}
 	defaults := maps.Clone(site.Settings.SparkDefaults)
 	maps.DeleteFunc(defaults, func(name, _ string) bool { return !historyDefault.MatchString(name) })
 	spec, err := submit.Request{
-		MainClass: jvm.Compiler, Args: args, User: rec.User,
-		Files: []model.File{source},
+		MainClass: jvm.HistoryUI, Args: args, User: rec.User,
 		Properties: map[string]string{
 			"spark.app.name":                  "History Server of " + string(rec.ID),
 			"spark.driver.memory":             fmt.Sprintf("%dm", cmp.Or(t.HeapMiB, 1<<10)),

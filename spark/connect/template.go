@@ -111,14 +111,12 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if python := all["spark.pyspark.python"]; python != "" {
 		env["PYSPARK_PYTHON"] = python // the server ignores the property
 	}
-	server := jvm.ConnectServer.Source(version)
-	args := []string{server.Name, string(jvm.ConnectServer), milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)}
+	args := []string{milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)}
 	if initialExecutors(all) > 0 {
 		args = append(args, initialExecutorsArg)
 	}
 	spec, err := submit.Request{
-		MainClass: jvm.Compiler, Args: args,
-		Files:      []model.File{server, jvm.WarmUp.Source(version)},
+		MainClass: jvm.ConnectServer, Args: args,
 		Properties: all, Env: env, User: user,
 	}.WithShuffleService(site.Workers).Spec(site.Masters)
 	if err != nil {

@@ -21,7 +21,7 @@ const (
 	replicaPoll = 50 * time.Millisecond
 )
 
-// missingPluginHint is for a driver that has Hearth's default of dynamic allocation without HearthAllocation.java.
+// missingPluginHint is for a driver that has Hearth's default of dynamic allocation without Allocation.java.
 const missingPluginHint = "; but this driver has not loaded Hearth's plugin, so barrier stages fail and work that " +
 	"names no number of partitions stays on one executor: set " + sizing.DynamicProperty + "=false, or run " +
 	"`hearth spark properties` on this machine and set neither spark.driver.defaultJavaOptions nor " +

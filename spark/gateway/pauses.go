@@ -14,7 +14,7 @@ import (
 )
 
 // This file is the relay's part for a driver that can pause executors. Such a driver gets no decommission notices.
-// It gets a list of instructions instead, which HearthPauses.java carries out.
+// It gets a list of instructions instead, which Pauses.java carries out.
 
 const (
 	// instructionsRepeat is the interval at which unchanged instructions are sent again, even if there are none. A

@@ -234,7 +234,7 @@ func targetsOf(targets []message.Target, defaults model.Profile) (req api.SetTar
 	return req, excess
 }
 
-// reportPrefix starts the reports that HearthReporter.java sends in place of executor IDs, because KillExecutors is
+// reportPrefix starts the reports that Reporter.java sends in place of executor IDs, because KillExecutors is
 // the only request with free text that Spark routes to the current master.
 const reportPrefix = "hearth-report"
 

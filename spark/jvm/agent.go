@@ -1,12 +1,18 @@
 package jvm
 
-import "strings"
+import (
+	"strings"
+	"sync"
+)
 
 // AgentJarName ends the file name of every copy of AgentJar.
 const AgentJarName = ".hearth-agent.jar"
 
-// AgentJar returns the Java agent, which serves all supported releases. `make java` compiles it.
-func AgentJar() []byte { return read("agent/agent.jar") }
+var agentJar = sync.OnceValue(func() []byte { return read("hearth-spark.jar") })
+
+// AgentJar returns the jar with the Java agent and all other classes, which serves all supported releases. `make java`
+// builds it. The caller must not modify it.
+func AgentJar() []byte { return agentJar() }
 
 // Feature names a part of the agent that is off unless AgentOption lists it.
 type Feature string
@@ -20,17 +26,10 @@ const (
 	// Files lets an executor reach the working directory of a cluster-mode driver on another host, and records when
 	// Spark fetches inputs into the executor's own.
 	Files Feature = "files"
-	// Allocation makes a driver load the plugin of [AddAllocationPlugin], unless its properties have their own list
-	// of default plugins.
+	// Allocation makes dynamic allocation safe as a default, and lets the driver pause executors. A client-mode driver
+	// ignores it if its properties have their own list of default plugins.
 	Allocation Feature = "allocation"
 )
-
-// AddAllocationPlugin makes a driver load HearthAllocation.java, which makes dynamic allocation safe as a default.
-// The driver fails unless it has the agent.
-func AddAllocationPlugin(props map[string]string) {
-	const plugins = "spark.plugins.defaultList"
-	props[plugins] = strings.TrimSuffix("HearthAllocation,"+props[plugins], ",")
-}
 
 // ParallelismEndpoint is the driver's RPC endpoint that takes the number of cores which its application may get.
 // The driver has it if its registration has "true" for ParallelismProperty.

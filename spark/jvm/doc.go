@@ -1,15 +1,15 @@
-// Package jvm holds the Java and Python code that runs inside Spark's processes. CONTRIBUTING.md says how to
-// change it.
+// Package jvm holds the Java and Python code that runs inside Spark's processes. docs/reference/spark-changes.md lists
+// what that code changes, and CONTRIBUTING.md says how to work on it.
 //
-//   - agent: the Java agent of drivers and executors, which guards their ports, and the plugin that adapts dynamic
-//     allocation. It also reports a driver's progress, marks Spark's routine log records, and serves a driver's
-//     directory to its executors. It is committed as [AgentJar].
-//   - driver: the main class of a cluster-mode driver, and the plugin for its event log.
+// The Java code is a Maven project, whose result is committed as [AgentJar] so that building Hearth needs only Go:
+//
+//   - core: the Java agent, the plugin, and the main classes of drivers, History Servers and the shuffle service.
+//   - shims: the calls whose signatures differ between builds of Spark.
+//   - connect: the Spark Connect server.
+//   - dist: joins them into one jar.
+//
+// The other directories are embedded as they are:
+//
 //   - python: the module whose connect() returns a job's own Spark session.
-//   - server: the main classes of Spark Connect servers and History Servers.
-//   - shuffle: the main class of the external shuffle service.
-//   - startup: the programs that make Spark start faster.
-//
-// All but the agent travel as source, because Spark's internal signatures differ between releases and Scala
-// versions. [Compiler] compiles each [Class] in the process that runs it.
+//   - startup: the files that make Spark start faster.
 package jvm

@@ -31,7 +31,7 @@ func (in *Installation) DefaultPython(open func(string) (*os.File, error)) strin
 func MayRunPython(spec *wire.LaunchSpec) bool {
 	const classFlagIndex = 3 // after spark-submit --properties-file FILE
 	argv := spec.Command.Argv
-	jvmDriver := slices.Index(argv, "--class") == classFlagIndex && !slices.Contains(argv, string(jvm.ConnectServer))
+	jvmDriver := slices.Index(argv, "--class") == classFlagIndex && !slices.Contains(argv, jvm.ConnectServer)
 	return spec.UsesSpark() && !jvmDriver
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -104,7 +105,7 @@ func TestBytecode_ReportsWhetherAnExceptionEndedTheDriver(t *testing.T) {
 
 func TestMayRunPython_ExcludesJVMDrivers(t *testing.T) {
 	for args, want := range map[string]bool{
-		"job.py --class x": true, "--class Main job.jar": false, "--class Janino spark-internal server.java ConnectServer": true,
+		"job.py --class x": true, "--class Main job.jar": false, "--class " + jvm.ConnectServer + " spark-internal": true,
 	} {
 		spec := wire.LaunchSpec{Kind: model.KindDriver, Spark: &model.SparkSpec{}}
 		spec.Command.Argv = strings.Fields("spark-submit --properties-file file " + args)

@@ -46,7 +46,7 @@ func (in *Installation) ClassCacheName() (string, error) {
 // nameAfter returns a file name that changes with the given files and with jvm.StartupFiles.
 func (in *Installation) nameAfter(files []string, extension string) (string, error) {
 	digest := sha256.New()
-	for _, input := range jvm.StartupFiles(in.Version) {
+	for _, input := range jvm.StartupFiles() {
 		_, _ = digest.Write(input.Data)
 	}
 	for _, file := range files {
@@ -84,7 +84,7 @@ func (in *Installation) checkShadowing(jars []string) error {
 
 // PrepareClassCache writes the input of CreateClassCache or CreateBytecode to the empty directory dir.
 func (in *Installation) PrepareClassCache(dir string) error {
-	for _, file := range jvm.StartupFiles(in.Version) {
+	for _, file := range jvm.StartupFiles() {
 		path := filepath.Join(dir, file.Name)
 		if err := os.WriteFile(path, file.Data, 0o644); err != nil { //nolint:gosec // another account runs them
 			return err
@@ -111,7 +111,7 @@ func (in *Installation) CreateClassCache(ctx context.Context, dir string, config
 		{
 			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
 			"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-			"--class", jvm.Compiler, "spark-internal", jvm.Training.FileName(), string(jvm.Training), "a", "b",
+			"--driver-class-path", jvm.AgentJarName, "--class", jvm.Training, "spark-internal", "a", "b",
 		},
 		{
 			in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-Djava.security.properties=" + jvm.UnsignedJars,

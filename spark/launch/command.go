@@ -88,8 +88,7 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 		return Process{}, err
 	}
 	in.setPythonPath(p.Env, paths)
-	p.Files = append(slices.Clip(p.Files), model.File{Name: jvm.AgentJarName, Mode: 0o600, Data: jvm.AgentJar()})
-	p.Files = append(p.Files, jvm.PythonClient())
+	p.Files = append(slices.Clip(p.Files), jvm.Jar(), jvm.PythonClient())
 	p.Env["SPARK_HOME"] = in.Home
 	in.nameHost(p.Env, node)
 	p.Env[logVar+"STDOUT"], p.Env[logVar+"STDERR"] = paths.LogURL+"/stdout", paths.LogURL+"/stderr"

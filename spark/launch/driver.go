@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-// driver returns a JVM that runs the request's spark-submit command through HearthDriver.java.
+// driver returns a JVM that runs the request's spark-submit command through jvm.Driver.
 func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (Process, error) {
 	submit, submitted, files := o.Spec.Command.Argv, o.Spec.SparkProperties, slices.Clone(o.Spec.Files)
 	if len(submit) == 0 || submit[0] != "spark-submit" {
@@ -48,11 +48,9 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" {
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	}
-	files = append(files, jvm.EventLog.Source(in.Version),
-		model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600}) // Spark does not create the directory
-	if props[sizing.Property] != "" { // otherwise Hearth has not departed from Standalone
-		jvm.AddAllocationPlugin(props)
-	}
+	// Spark does not create the directory.
+	files = append(files, model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600})
+	j.allocates = props[sizing.Property] != "" // otherwise Hearth has not departed from Standalone
 	j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
 	j.limitProcessors(props[limitDriverProcessors], o.Cores)
 	p.Argv, err = in.driverCommand(j, props, submit[1:], paths)
@@ -61,7 +59,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) })
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
-	p.Env, p.Files = j.env, append(files, jvm.Driver.Source(in.Version))
+	p.Env, p.Files = j.env, files
 	return p, nil
 }
 
@@ -101,7 +99,7 @@ func (in *Installation) applyTimeZone(zone string, env Env, props map[string]str
 	props[executorTZ] = cmp.Or(props[executorTZ], env["TZ"])
 }
 
-// eventLogLimitVar has the size above which HearthEventLog.java deletes the oldest part of the default event log.
+// eventLogLimitVar has the size above which EventLog.java deletes the oldest part of the default event log.
 const eventLogLimitVar = "_HEARTH_EVENT_LOG_LIMIT"
 
 // EventLogCopy is the file in a History Server's directory to which the worker writes an archived event log.
@@ -207,7 +205,7 @@ func (in *Installation) driverCommand(
 	}
 	command := func(j jvmSpec, mode string) ([]string, error) {
 		java, err := in.javaCommand(j, paths)
-		main := []string{jvm.Compiler, jvm.Driver.FileName(), string(jvm.Driver), mode, sparkconf.DriverFile}
+		main := []string{jvm.Driver, mode, sparkconf.DriverFile}
 		return slices.Concat(java, main, args), err
 	}
 	plain := j

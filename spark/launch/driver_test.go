@@ -64,7 +64,7 @@ func TestDriver_Process(t *testing.T) {
 	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -javaagent:.hearth-agent.jar=guard,codecs -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
 		"-cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+raisedThresholds+
 		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
-		jvm.Compiler+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
+		jvm.Driver+" run .hearth-spark.properties job.py"))
 	diff(t, "environment", p.Env, Env{
 		"SPARK_HOME": "/spark", "APP_ENV": "prod", "PYTHONHASHSEED": "0", "SPARK_EXECUTOR_DIRS": "/d1:/d2", "LD_LIBRARY_PATH": "/lib:/worker",
 		"PYTHONPATH":                  ".hearth-project/.hearth:/work/.hearth-project/.hearth:/work/.hearth-python",
@@ -244,15 +244,14 @@ func TestDriver_IsGuardedIfItHasAnySecret(t *testing.T) {
 	}
 }
 
-func TestDriver_LoadsTheAllocationPluginBeforeTheUsersOwn(t *testing.T) {
-	const plugins = "spark.plugins.defaultList"
-	submitted := props{plugins: "my.Plugin"}
-	_, written := driverOf(t, testInstallation(), driverRequest(submitted), Node{})
-	diff(t, "plugins with policy=fifo", written[plugins], "my.Plugin")
+func TestDriver_AdaptsAllocationOnlyWithHearthsDefaults(t *testing.T) {
+	submitted := props{}
+	p, _ := driverOf(t, testInstallation(), driverRequest(submitted), Node{})
+	diff(t, "with policy=fifo", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs")
 
 	sizing.Defaults{Dynamic: true}.Write(submitted)
-	_, written = driverOf(t, testInstallation(), driverRequest(submitted), Node{})
-	diff(t, "plugins with Hearth's defaults", written[plugins], "HearthAllocation,my.Plugin")
+	p, _ = driverOf(t, testInstallation(), driverRequest(submitted), Node{})
+	diff(t, "with Hearth's defaults", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs,allocation")
 }
 
 func TestDriver_HasTheSchedulesZoneUnlessAnotherIsChosen(t *testing.T) {

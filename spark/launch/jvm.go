@@ -28,6 +28,7 @@ type jvmSpec struct {
 	defaults                        []string // options that the java-opts file and options override
 	authenticates                   bool     // the process has a Spark secret
 	isExecutor                      bool
+	allocates                       bool // the driver gets jvm.Allocation
 }
 
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
@@ -70,6 +71,9 @@ func (j jvmSpec) agentOption() string {
 	}
 	if j.isExecutor {
 		features = append(features, jvm.Files)
+	}
+	if j.allocates {
+		features = append(features, jvm.Allocation)
 	}
 	return jvm.AgentOption(jvm.AgentJarName, features...)
 }

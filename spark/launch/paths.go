@@ -22,7 +22,7 @@ func driverPaths(props map[string]string, args []string) []string {
 	}
 	ownProgram := false // the arguments of a History Server name its event log
 	for len(args) > 1 && strings.HasPrefix(args[0], "--") {
-		ownProgram = ownProgram || args[1] == jvm.Compiler
+		ownProgram = ownProgram || args[1] == jvm.HistoryUI
 		args = args[2:]
 	}
 	if !ownProgram {

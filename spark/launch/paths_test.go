@@ -10,9 +10,9 @@ import (
 func TestDriver_NamesItsInputs(t *testing.T) {
 	in := withDefaults(t, "spark.eventLog.dir file:///tmp/spark-events\n")
 	for args, want := range map[string]string{
-		"/tmp/job.py /tmp/out":                                        "/tmp/job.py",
-		"--class Main local:/tmp/job.jar /tmp/out":                    "/tmp/job.jar",
-		"--class " + jvm.Compiler + " spark-internal file:/tmp/log 1": "/tmp/log",
+		"/tmp/job.py /tmp/out":                                         "/tmp/job.py",
+		"--class Main local:/tmp/job.jar /tmp/out":                     "/tmp/job.jar",
+		"--class " + jvm.HistoryUI + " spark-internal file:/tmp/log 1": "/tmp/log",
 	} {
 		o := driverRequest(props{
 			"spark.jars": "s3a://bucket/tmp/a.jar,own.jar", "spark.archives": "/tmp/env.zip#env",

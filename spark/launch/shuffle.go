@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,25 +34,26 @@ type Shuffle struct {
 // ShuffleService returns the external shuffle service. It keeps its recovery database in its working
 // directory. Like Spark's, it reads spark-defaults.conf and the SPARK_DAEMON_ variables.
 func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
-	source := jvm.ShuffleService.Source(in.Version)
-	source.Mode = 0o644 // the service's account does not own it
+	jar := jvm.Jar()
+	jar.Mode = 0o644 // the service's account does not own it
+	classPath := []string{filepath.Join(s.Dir, jar.Name), in.Env["SPARK_DAEMON_CLASSPATH"], in.Env["SPARK_DIST_CLASSPATH"]}
+	classPath = slices.DeleteFunc(classPath, func(entry string) bool { return entry == "" })
 	env := Env{
 		"TMPDIR": s.TempDir,
 		// spark-class applies the daemon variables only to the classes that it knows.
 		"SPARK_DRIVER_MEMORY": cmp.Or(in.Env["SPARK_DAEMON_MEMORY"], "1g"),
 		"JAVA_TOOL_OPTIONS": strings.TrimSpace(fmt.Sprintf(`%s -Djava.io.tmpdir="%s" %s %s`,
 			in.Env["JAVA_TOOL_OPTIONS"], s.TempDir, in.Env["SPARK_DAEMON_JAVA_OPTS"], in.Env["SPARK_SHUFFLE_OPTS"])),
-		"SPARK_DIST_CLASSPATH": strings.Trim(in.Env["SPARK_DAEMON_CLASSPATH"]+":"+in.Env["SPARK_DIST_CLASSPATH"], ":"),
+		"SPARK_DIST_CLASSPATH": strings.Join(classPath, ":"),
 	}
 	in.nameHost(env, node)
 	authenticate := node.Secure || node.Secret != ""
 	return Process{
 		Argv: []string{
-			filepath.Join(in.Home, "bin", "spark-class"), jvm.Compiler,
-			filepath.Join(s.Dir, source.Name), string(jvm.ShuffleService),
+			filepath.Join(in.Home, "bin", "spark-class"), jvm.ShuffleService,
 			node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(authenticate),
 		},
 		Env:   env,
-		Files: []model.File{source},
+		Files: []model.File{jar},
 	}
 }

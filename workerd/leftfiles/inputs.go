@@ -28,7 +28,7 @@ const (
 	// inputsFile has the fingerprint of each file that the directory held at the launch. The cleaner removes it
 	// together with the process's files.
 	inputsFile = ".hearth-inputs"
-	// fetchesFile has the periods in which Spark has added inputs. HearthFetches.java writes it.
+	// fetchesFile has the periods in which Spark has added inputs. Fetches.java writes it.
 	fetchesFile = ".hearth-fetches"
 	// datasetsFile has the root directories of the datasets that Spark has written. The driver's JVM appends a line
 	// "+PATH" for each, and "-PATH" to withdraw an earlier line.

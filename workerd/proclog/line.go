@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// progressFile is where HearthProgress.java keeps its line, in the driver's directory.
+	// progressFile is where Progress.java keeps its line, in the driver's directory.
 	progressFile = ".hearth-progress"
 	// withheldErrorFile is in the directory of a process that has secrets and has failed.
 	withheldErrorFile = ".hearth-withheld-error"

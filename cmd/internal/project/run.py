@@ -43,7 +43,7 @@ def run_notebook(path):
 
     notebook = nbformat.read(path, as_version=4)
     directory = os.path.dirname(os.path.abspath(path))
-    with open(".hearth-notebook-dir", "wb") as f:  # for HearthDifferences.java
+    with open(".hearth-notebook-dir", "wb") as f:  # for Differences.java
         f.write(os.fsencode(directory))
 
     client = Client(notebook, km=kernel_manager(tempfile.mkdtemp()), timeout=None, startup_timeout=600)

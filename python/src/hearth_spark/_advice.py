@@ -7,7 +7,7 @@ from pathlib import Path, PurePosixPath
 
 MISSING_MODULE = re.compile(r"ModuleNotFoundError: No module named '(\w+)")
 MISSING_FILE = re.compile(r"Path does not exist: file:(.+?)\. SQLSTATE|FileNotFoundError: \[Errno 2\] [\w ]+: '(.+)'")
-# What precedes a path in the errors of Hadoop, Python and HearthFileClient.java.
+# What precedes a path in the errors of Hadoop, Python and FileClient.java.
 FILE_ERROR = r"(?:file:/{0,2}|\[Errno \d+\] [\w -]+: '|cannot write to )"
 
 

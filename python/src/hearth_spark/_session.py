@@ -111,7 +111,7 @@ class Session:
     def _send_first_requests(self, archive: Path) -> None:
         try:
             self._started_ms = self._ask("clock")["ms"]
-            if self.project:  # HearthSessions.java finds the copies of the archive by this name
+            if self.project:  # Sessions.java finds the copies of the archive by this name
                 named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
                 self.spark.addArtifact(named.as_uri() + "#" + ".hearth-project", archive=True)
                 self.use_project(self.project)
@@ -163,7 +163,7 @@ class Session:
 
     def _start_query(self, start: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
         self._check_project()
-        if self.project:  # HearthProject.java refuses the files that have changed since this version
+        if self.project:  # Project.java refuses the files that have changed since this version
             request.tags.append("hearth-project-" + str(self._project_version))
         return start(request, *args, **kwargs)
 

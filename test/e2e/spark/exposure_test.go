@@ -52,7 +52,7 @@ var accountedPorts = []struct{ command, ports string }{
 	{`ShuffleService`, "Spark"},
 	{`CoarseGrainedExecutorBackend`, "Spark"},
 	{`ConnectServer`, "HTTP 403; Spark; Spark; TLS gRPC 16; local gRPC 16"},
-	{`HearthDriver|SparkSubmit`, "HTTP 403; Spark; Spark; local wants a secret"}, // Py4J
+	{`spark.driver.Driver|SparkSubmit`, "HTTP 403; Spark; Spark; local wants a secret"}, // Py4J
 	{`pyspark\.daemon`, "local wants a secret"},
 	{`inputs\.py`, "local silent"}, // accumulators; it serves only the JVM's connection
 	{`hearth run`, "TLS gRPC 16"},

@@ -268,7 +268,7 @@ func TestSparkUI_HistoryShowsOneApplicationOfUntrustedLog(t *testing.T) {
 const longStream = `import glob, os, threading, time, pyspark.sql
 spark = pyspark.sql.SparkSession.builder.appName("long").config("spark.shop.password", "sesame").getOrCreate()
 sc, done = spark.sparkContext, os.path.abspath("done")
-sc._jvm.java.lang.Class.forName("HearthEventLog").getField("limitBytes").setLong(None, 1 << 20)
+sc._jvm.java.lang.Class.forName("io.hearthd.spark.eventlog.EventLog").getField("limitBytes").setLong(None, 1 << 20)
 def wait(_):
     while not os.path.exists(done):
         time.sleep(0.1)
@@ -345,7 +345,7 @@ def logs(**chosen):
     props = {"spark.eventLog." + key: value for key, value in chosen.items()}
     with pyspark.SparkContext("local", conf=pyspark.SparkConf().setAll(props.items())) as sc:
         kept = {k: v for k, v in sc._conf.getAll() if "eventLog" in k or "plugins" in k}
-        del kept["spark.plugins.internal.conf.HearthFiles.dir"]  # Spark itself stores what a plugin tells its executors
+        del kept["spark.plugins.internal.conf.io.hearthd.spark.HearthPlugin.dir"]  # Spark itself stores what a plugin tells its executors
         assert kept == props, kept
         return [path.replace(sc.applicationId, "ID") for path in glob.glob(f".*-events/*{sc.applicationId}*")]
 os.mkdir(".own-events")

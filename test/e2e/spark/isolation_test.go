@@ -83,9 +83,9 @@ func (x *tenants) inspectSandbox(t *testing.T) {
 func (x *tenants) trespass(t *testing.T) {
 	list := x.target.shell(t, "root", fmt.Sprintf(`
 		find /etc/hearth/*-tls /etc/hearth/spark-secret /var/lib/hearth-{master,worker} -ignore_readdir_race ! -type l
-		cd /var/lib/hearth-work; find "$PWD"/{%s,%s,%s,%s,shuffle-service} -ignore_readdir_race ! -type l ! -name '*.java'`,
+		cd /var/lib/hearth-work; find "$PWD"/{%s,%s,%s,%s,shuffle-service} -ignore_readdir_race ! -type l ! -path '*/shuffle-service/*.jar'`,
 		x.service, x.driver, x.sparkDriver, x.annShell.App))
-	list += x.target.shell(t, "root", "exec pgrep --ns $$ --nslist net --full ShuffleService.java")
+	list += x.target.shell(t, "root", "exec pgrep --ns $$ --nslist net --full io.hearthd.spark.shuffle.ShuffleService")
 	list += strings.Join(x.pids(t, "root,hearth-master,ann"), "\n")
 	targets, script := filepath.Join(x.shared, "targets"), x.share(t, e2e.SparkTestdata(t, "trespass.py"))
 	x.target.write(t, targets, list)

@@ -26,6 +26,10 @@ func forEveryRelease(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
 	}
 }
 
+// janino is the main class of the compiler that ships with Spark. Its arguments are a source file, the class to run,
+// and that class's arguments.
+const janino = "org.codehaus.janino.SimpleCompiler"
+
 // startJava starts a JVM with Spark's jars. The directory first, if set, precedes them on the class path.
 func startJava(t *testing.T, s e2e.SparkInstall, first string, args ...string) *e2e.LoggedProcess {
 	classPath := strings.TrimPrefix(first+":"+s.Home+"/jars/*", ":")
@@ -42,60 +46,30 @@ func agentJar(t *testing.T) string {
 
 func guardOption(t *testing.T) string { return jvm.AgentOption(agentJar(t), jvm.Guard) }
 
-func TestSparkJava_IsFormatted(t *testing.T) {
+// Maven also checks the formatting, and runs the unit tests. The copy shows that the bytes depend on no directory.
+func TestSparkJava_JarIsCurrent(t *testing.T) {
 	countInMatrix(t, sparkInstalls(t)[0].Version)
-	e2e.RunTool(t, "", e2e.RepoPath("tools/format-java.sh"), "--check")
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(e2e.RepoPath("spark/jvm"))); err != nil {
+		t.Fatal(err)
+	}
+	e2e.RunTool(t, "", "mvn", "--batch-mode", "--quiet", "--file", dir, "clean", "verify")
+	if e2e.ReadText(t, filepath.Join(dir, "dist/target/hearth-spark.jar")) != string(jvm.AgentJar()) {
+		t.Error("spark/jvm/hearth-spark.jar does not match its sources: run make java")
+	}
 }
 
-// One jar serves all releases, so it must link to each in the same way. The newest one supplies the compiler.
-func TestSparkJava_AgentIsCurrent(t *testing.T) {
-	installs := sparkInstalls(t)
+func TestSparkJava_JarLinksToEveryRelease(t *testing.T) {
 	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
-		built := filepath.Join(t.TempDir(), "agent.jar")
-		e2e.RunTool(t, "", e2e.RepoPath("tools/build-agent.py"), installs[len(installs)-1].Home, built, s.Home)
-		if e2e.ReadText(t, built) != string(jvm.AgentJar()) {
-			t.Error("spark/jvm/agent/agent.jar does not match its sources: run make java. " +
-				"If that changes nothing, the agent calls a method whose signature differs in this release")
-		}
+		e2e.RunTool(t, "", e2e.RepoPath("tools/check-java.sh"), s.Home)
 	})
-}
-
-func TestSparkJava_Compiles(t *testing.T) {
-	paths, _ := filepath.Glob(e2e.RepoPath("spark/jvm/*/*.java")) // the pattern is valid
-	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
-		dir := t.TempDir()
-		var files []string
-		for _, path := range paths {
-			class := jvm.Class(strings.TrimSuffix(filepath.Base(path), ".java"))
-			needsSpark4 := class == jvm.ConnectServer || class == jvm.WarmUp
-			if class.FileName() == "" || needsSpark4 && strings.HasPrefix(s.Version, "3.") {
-				continue
-			}
-			file := filepath.Join(dir, class.FileName())
-			if err := os.WriteFile(file, class.Source(s.Version).Data, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			files = append(files, file)
-		}
-		if len(files) == 0 {
-			t.Fatal("found no Java files")
-		}
-		main := []string{jvm.Compiler, e2e.SparkTestdata(t, "Compile.java"), "Compile"}
-		startJava(t, s, agentJar(t), append(main, files...)...).Succeed(t)
-	})
-}
-
-func TestSparkJava_PacerRequestsExecutorsByTaskTime(t *testing.T) {
-	s := sparkInstalls(t)[0]
-	countInMatrix(t, s.Version)
-	startJava(t, s, agentJar(t), jvm.Compiler, e2e.SparkTestdata(t, "Pacing.java"), "Pacing").Succeed(t)
 }
 
 func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
 	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
 		plain, streaming, impostor := testport.Listen(t), testport.Listen(t), testport.Listen(t)
 		portOf := func(l net.Listener) string { return strings.TrimPrefix(l.Addr().String(), "127.0.0.1:") }
-		servers := startJava(t, s, "", guardOption(t), jvm.Compiler, e2e.SparkTestdata(t, "Servers.java"), "Servers",
+		servers := startJava(t, s, "", guardOption(t), janino, e2e.SparkTestdata(t, "Servers.java"), "Servers",
 			portOf(plain), portOf(streaming), portOf(impostor))
 		ports := servers.AwaitLog(t, `ports (\d+) (\d+) (\d+)\n`)[1:]
 		for i, server := range []string{"without authentication", "of files", "of blocks"} {

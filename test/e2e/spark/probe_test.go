@@ -257,7 +257,7 @@ var intendedDifferences = []struct{ phrase, pattern string }{
 	{"starts like `spark-submit`", `(PYTHONHASHSEED|OMP_NUM_THREADS|spark.(app.submitTime|submit.pyFiles|repl.local.jars)): <none>`},
 	{"writes an event log by default", `driver (property spark.plugins.defaultList|variable _HEARTH_EVENT_LOG_LIMIT): <none>|` +
 		`executor property spark.eventLog.\S+: <none>`},
-	{"serves its directory to executors", `executor property spark.plugins.(defaultList|internal.conf.HearthFiles.dir): <none>`},
+	{"serves its directory to executors", `executor property spark.plugins.(defaultList|internal.conf.io.hearthd.spark.HearthPlugin.dir): <none>`},
 	{"may spell a URL differently", `spark.jars: "(file:)?/[^/][^,]*" -> "file:/[^,]*"$`},
 	{"may spell a URL differently", `spark.archives: "file:TEMP/env.tgz#unpacked" -> "file://TEMP/env.tgz#unpacked"`},
 	{"A Python driver reads the deploy mode `cluster`", `^rest-python: .*([mM]ode): "client" -> "cluster"`},

@@ -44,7 +44,7 @@ func patchSpark(t *testing.T, s e2e.SparkInstall, file, old, replacement string)
 
 func problemOfRelease(t *testing.T, s e2e.SparkInstall, patch string) string {
 	t.Helper()
-	return startJava(t, s, patch, jvm.AgentOption(agentJar(t)), jvm.Compiler, e2e.SparkTestdata(t, "Release.java"), "Release").Succeed(t)
+	return startJava(t, s, patch, jvm.AgentOption(agentJar(t)), janino, e2e.SparkTestdata(t, "Release.java"), "Release").Succeed(t)
 }
 
 func TestSparkJava_PluginAcceptsTheTestedReleases(t *testing.T) {

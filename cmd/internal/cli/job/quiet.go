@@ -5,7 +5,7 @@ import (
 	"regexp"
 )
 
-// routineLine matches a line of a Spark driver's stderr that --follow leaves out: one that HearthLogMarker.java has
+// routineLine matches a line of a Spark driver's stderr that --follow leaves out: one that LogMarker.java has
 // marked, or one that every JVM or Spark prints at startup. A marked line may follow an unfinished line of the program.
 var routineLine = regexp.MustCompile(`\d\d/\d\d/\d\d \d\d:\d\d:\d\d (INFO|WARN) spark/|` +
 	`^WARNING: (Using incubator modules: |package sun\.security\.action not in )|` +

@@ -15,7 +15,7 @@ import (
 )
 
 // This file finds the ways in which a job would silently differ from the same program on this machine. Those that
-// show only at run time are in HearthDifferences.java.
+// show only at run time are in Differences.java.
 
 // submitterZoneProperty lets the driver compare its time zone with that of this machine.
 const submitterZoneProperty = "spark.submitter.timeZone"

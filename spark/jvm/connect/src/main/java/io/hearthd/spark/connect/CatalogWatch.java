@@ -1,0 +1,62 @@
+package io.hearthd.spark.connect;
+
+import java.io.File;
+import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.catalyst.catalog.CreateTableEvent;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEvent;
+import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEventListener;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.internal.SQLConf;
+import scala.runtime.AbstractFunction1;
+import scala.runtime.BoxedUnit;
+
+/**
+ * Notes in a session's properties that it has created a table which ends with the server. The
+ * Python package reads the note and warns, because Spark Connect has no warnings for a query.
+ *
+ * <p>As a check rule, it only starts to listen, since that connects to a Hive metastore.
+ */
+class CatalogWatch extends AbstractFunction1 implements ExternalCatalogEventListener {
+  private final SparkSession spark;
+  private boolean listening;
+
+  CatalogWatch(SparkSession spark) {
+    this.spark = spark;
+  }
+
+  static void install(SparkSession spark) {
+    final CatalogWatch watch = new CatalogWatch(spark);
+    ((org.apache.spark.sql.classic.SparkSession) spark)
+        .extensions()
+        .injectCheckRule(
+            new AbstractFunction1() {
+              public Object apply(Object session) {
+                return watch;
+              }
+            });
+  }
+
+  public Object apply(Object plan) {
+    if (((LogicalPlan) plan).nodeName().matches("(Create|Replace|SaveAs).*Table.*")) {
+      listen();
+    }
+    return BoxedUnit.UNIT;
+  }
+
+  private synchronized void listen() {
+    if (!listening) {
+      spark.sharedState().externalCatalog().addListener(this);
+      listening = true;
+    }
+  }
+
+  /** Runs in the thread of the query. Catalogs such as Iceberg's send no events. */
+  public void onEvent(ExternalCatalogEvent event) {
+    String kind = spark.conf().get("spark.sql.catalogImplementation");
+    boolean forgets = kind.equals("in-memory") || new File("metastore_db").exists();
+    if (forgets && event instanceof CreateTableEvent) {
+      SQLConf.get()
+          .setConfString("spark.hearth.shortLivedTable", ((CreateTableEvent) event).name());
+    }
+  }
+}

@@ -1,0 +1,243 @@
+package io.hearthd.spark.connect;
+
+import io.hearthd.spark.files.Fetches;
+import io.hearthd.spark.files.Project;
+import java.io.File;
+import java.io.IOException;
+import java.nio.file.CopyOption;
+import java.nio.file.Files;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.attribute.FileAttribute;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.commons.io.FileUtils;
+import org.apache.spark.SparkFiles;
+
+/**
+ * Keeps a copy of the notebook's project in the working directory of its Spark Connect server,
+ * where Spark resolves relative paths and runs foreachBatch functions. Files go only this way.
+ *
+ * <p>It copies what has changed on the user's machine, and nothing else. So what Spark has written
+ * stays, whichever notebook connects, until the user changes that same dataset.
+ *
+ * <p>Notebooks describe a file as "SIZE MTIME", followed by " CRC32" if they know that. They
+ * describe a directory, whose path ends with a slash, as "", and what they have deleted as null.
+ */
+class ProjectMirror {
+  private static final String ARCHIVE = ".hearth-project";
+
+  /** Holds the datasets of Spark's that the user's versions have replaced. */
+  private static final String REPLACED = "hearth-replaced/";
+
+  /** The latest description of each path on the user's machine. */
+  private static final TreeMap described = new TreeMap();
+
+  /** The paths that this class has created. */
+  private static final Set copies = ConcurrentHashMap.newKeySet();
+
+  /** Counts the reports. */
+  private static long version;
+
+  private static long copiedVersion;
+
+  static boolean isCopy(String path) {
+    return copies.contains(path);
+  }
+
+  static synchronized long copiedVersion() {
+    return copiedVersion;
+  }
+
+  /** Notes the paths that have changed on the user's machine, so that queries refuse them. */
+  static synchronized void report(Map files) throws IOException {
+    version++;
+    for (Object key : files.keySet()) {
+      String path = (String) key;
+      if (path.startsWith("/") || ("/" + path + "/").contains("/../")) {
+        throw new IOException(path + " is not in the project");
+      }
+      String description = (String) files.get(path);
+      Object before =
+          description == null ? described.remove(path) : described.put(path, description);
+      if (!isSame((String) before, description)) { // another notebook may have been first
+        noteChange(path, description);
+      }
+    }
+  }
+
+  /** Compares two descriptions, of which only one may have a checksum. */
+  private static boolean isSame(String a, String b) {
+    if (a == null || b == null) {
+      return a == b;
+    }
+    return (a + " ").startsWith(b + " ") || (b + " ").startsWith(a + " ");
+  }
+
+  private static void noteChange(String path, String description) throws IOException {
+    if (path.endsWith("/") && description == null) {
+      for (Object file : filesAt(path.substring(0, path.length() - 1))) {
+        Project.markChanged((String) file, version);
+      }
+    } else if (path.endsWith("/")) {
+      return; // a program may create the directory for Spark's output
+    } else if (isOnDisk(path, description)) {
+      Project.markEqual(path);
+    } else {
+      Project.markChanged(path, version);
+    }
+  }
+
+  /** Reports whether the server has this version, as it does after a download or a mere touch. */
+  private static boolean isOnDisk(String path, String description) throws IOException {
+    File file = new File(path);
+    if (description == null) {
+      return !file.exists();
+    }
+    String[] fields = description.split(" ");
+    if (!file.isFile() || !fields[0].equals(String.valueOf(file.length()))) {
+      return false;
+    }
+    if (fields.length < 3) {
+      return !isCopy(path); // Spark gives each of its data files a unique name
+    }
+    return fields[2].equals(String.valueOf(FileUtils.checksumCRC32(file)));
+  }
+
+  /**
+   * Brings the directory up to date with the archive that a session has added. files describes the
+   * whole project. It returns the datasets of Spark's that it has moved to REPLACED.
+   */
+  static synchronized List copy(String session, Map files) throws IOException {
+    File source = new File(SparkFiles.getRootDirectory(), UUID.fromString(session) + "/" + ARCHIVE);
+    if (!source.isDirectory()) {
+      throw new IOException("the session has no project");
+    }
+    Map complete = new HashMap(files);
+    for (Object path : described.keySet()) {
+      complete.putIfAbsent(path, null);
+    }
+    report(complete);
+    for (Object path : Project.leftOutFiles()) {
+      if (new File(source, (String) path).isFile()) { // the user has edited .gitignore
+        Project.markChanged((String) path, version);
+      }
+    }
+    Fetches.begin(); // the copies are no output
+    try {
+      List replaced = setAsideChangedDatasets();
+      copyChanges(source);
+      return replaced;
+    } finally {
+      Fetches.end();
+    }
+  }
+
+  /** A mixture of the user's files and Spark's would lose or repeat rows. */
+  private static List setAsideChangedDatasets() throws IOException {
+    List replaced = new ArrayList();
+    for (Object path : Project.pendingChanges()) {
+      String dataset = Project.datasetOf((String) path);
+      if (dataset == null || !Project.belongsTo((String) path, dataset)) {
+        continue;
+      }
+      if (!copies.containsAll(filesAt(dataset))) {
+        File kept = new File(REPLACED + dataset);
+        FileUtils.deleteQuietly(kept);
+        FileUtils.forceMkdirParent(kept);
+        Files.move(new File(dataset).toPath(), kept.toPath(), new CopyOption[0]);
+        Project.addDataset(REPLACED + dataset);
+        replaced.add(dataset);
+      }
+      Project.removeDataset(dataset);
+      for (Object own : Project.within(described.navigableKeySet(), dataset)) {
+        if (!((String) own).endsWith("/")) {
+          Project.markChanged((String) own, version);
+        }
+      }
+    }
+    return replaced;
+  }
+
+  private static void copyChanges(File source) throws IOException {
+    List changes = Project.pendingChanges();
+    for (Object path : changes) { // first, because a directory may take the place of a file
+      if (!new File(source, (String) path).isFile()) {
+        delete((String) path);
+      }
+    }
+    for (Object key : changes) {
+      String path = (String) key;
+      boolean wasSent = new File(source, path).isFile();
+      if (wasSent) {
+        replace(new File(path).getAbsoluteFile(), new File(source, path));
+        copies.add(path);
+      }
+      Project.setLeftOut(path, !wasSent && described.containsKey(path));
+    }
+    copiedVersion = version;
+    Project.markCopied(version);
+    for (Object path : described.keySet()) {
+      if (((String) path).endsWith("/")) {
+        copyDirectory(new File((String) path));
+      }
+    }
+    if (!new File(ARCHIVE).exists()) { // PYTHONPATH leads through it
+      Files.createSymbolicLink(
+          new File(ARCHIVE).toPath(), new File(".").toPath(), new FileAttribute[0]);
+    }
+    if (!changes.isEmpty()) {
+      ConnectServer.refreshCaches();
+    }
+  }
+
+  /** Spark unpacks no empty directory. One that an overwrite has removed must not come back. */
+  private static void copyDirectory(File dir) {
+    String name = dir.getPath();
+    if (Project.datasetOf(name) == null && !Project.isMissing(name)) {
+      dir.mkdirs();
+      copies.add(name + "/");
+    }
+  }
+
+  /** Also deletes the directories that this leaves empty. */
+  private static void delete(String path) {
+    copies.remove(path);
+    File file = new File(path);
+    while (file != null && file.delete()) {
+      file = file.getParentFile();
+    }
+  }
+
+  /** Renames a copy, so that another notebook's query never reads half of a file. */
+  private static void replace(File target, File source) throws IOException {
+    CopyOption[] overwrite = {StandardCopyOption.REPLACE_EXISTING};
+    File copy = new File(ARCHIVE + ".tmp");
+    Files.copy(source.toPath(), copy.toPath(), overwrite);
+    FileUtils.forceMkdirParent(target);
+    if (target.isDirectory()) {
+      FileUtils.deleteDirectory(target);
+    }
+    Files.move(copy.toPath(), target.toPath(), new CopyOption[] {StandardCopyOption.ATOMIC_MOVE});
+  }
+
+  /** Returns the files on the server's disk that are at or below a name. */
+  private static Set filesAt(String name) {
+    Set files = new TreeSet();
+    File file = new File(name);
+    if (file.isFile()) {
+      files.add(name);
+    } else if (file.isDirectory() && !Files.isSymbolicLink(file.toPath())) {
+      for (String base : file.list()) {
+        files.addAll(filesAt(name + "/" + base));
+      }
+    }
+    return files;
+  }
+}

@@ -1,0 +1,141 @@
+package io.hearthd.spark;
+
+import io.hearthd.spark.agent.Agent;
+import io.hearthd.spark.allocation.Allocation;
+import io.hearthd.spark.driver.Differences;
+import io.hearthd.spark.driver.Progress;
+import io.hearthd.spark.driver.Redaction;
+import io.hearthd.spark.eventlog.EventLog;
+import io.hearthd.spark.files.FileClient;
+import io.hearthd.spark.files.FileServer;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.ExecutorPlugin;
+import org.apache.spark.api.plugin.PluginContext;
+import org.apache.spark.api.plugin.SparkPlugin;
+
+/**
+ * Hearth's plugin for drivers and executors. It decides which of its parts a SparkContext gets:
+ * none with {@link StockSpark}, and only those that use Spark's public API unless {@link Release}
+ * accepts the release.
+ */
+public final class HearthPlugin implements SparkPlugin {
+  private static volatile boolean clusterMode;
+
+  /** Adds the plugin to the submitted properties of a cluster-mode driver. */
+  public static void addToClusterDriver(SparkConf submitted) {
+    clusterMode = true;
+    Redaction.remember(submitted);
+    Plugins.add(submitted, HearthPlugin.class);
+  }
+
+  @Override
+  public DriverPlugin driverPlugin() {
+    return new Parts();
+  }
+
+  /** Executors load the plugin only if their driver has a FileServer. */
+  @Override
+  public ExecutorPlugin executorPlugin() {
+    return new FileClient();
+  }
+
+  /** Passes Spark's calls on to each part of the driver's plugin. */
+  private static final class Parts implements DriverPlugin {
+    private final List<DriverPlugin> parts = new ArrayList<>();
+
+    /** It is null unless it is one of the parts. */
+    private FileServer files;
+
+    @Override
+    public Map<String, String> init(SparkContext context, PluginContext plugin) {
+      choose(context);
+      if (files == null || !usesCluster(context)) {
+        Plugins.remove(context.conf(), HearthPlugin.class);
+      }
+      Map<String, String> forExecutors = new HashMap<>();
+      for (DriverPlugin part : parts) {
+        forExecutors.putAll(part.init(context, plugin));
+      }
+      return forExecutors;
+    }
+
+    private void choose(SparkContext context) {
+      SparkConf conf = context.conf();
+      if (StockSpark.isChosen(conf)) {
+        Allocation.withdrawDefault(conf);
+        warn(
+            StockSpark.PROPERTY
+                + " was set after Hearth had prepared this driver, which therefore keeps its JVM"
+                + " options and the size of its executors; pass it to hearth spark submit or"
+                + " hearth spark properties");
+        return;
+      }
+      if (clusterMode) {
+        Collections.addAll(parts, new Redaction(), new Progress(), new Differences());
+      }
+      boolean allocates = Agent.has(Agent.ALLOCATION) && usesCluster(context);
+      if (!clusterMode && !allocates) {
+        return;
+      }
+      String problem = Release.problem();
+      if (problem != null) {
+        Allocation.withdrawDefault(conf);
+        warnOfRelease(problem);
+        return;
+      }
+      if (clusterMode) {
+        files = new FileServer();
+        Collections.addAll(parts, new EventLog(), files);
+      }
+      if (allocates) {
+        parts.add(new Allocation());
+      }
+    }
+
+    private static boolean usesCluster(SparkContext context) {
+      return context.master().startsWith("spark://");
+    }
+
+    private static void warnOfRelease(String problem) {
+      String losses = "this job requests executors as on Spark Standalone";
+      if (clusterMode) {
+        losses += ", has no default event log, and cannot use relative paths across hosts";
+      }
+      warn(
+          problem
+              + ", so "
+              + losses
+              + ". Upgrade Hearth, or choose another release with --spark-version.");
+    }
+
+    private static void warn(String text) {
+      System.err.println("WARNING: Hearth: " + text);
+    }
+
+    @Override
+    public void registerMetrics(String app, PluginContext plugin) {
+      for (DriverPlugin part : parts) {
+        part.registerMetrics(app, plugin);
+      }
+    }
+
+    @Override
+    public Object receive(Object message) {
+      return files.receive(message);
+    }
+
+    @Override
+    public void shutdown() {
+      for (DriverPlugin part : parts) {
+        part.shutdown();
+      }
+    }
+  }
+}

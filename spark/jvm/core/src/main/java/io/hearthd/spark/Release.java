@@ -1,0 +1,30 @@
+package io.hearthd.spark;
+
+import io.hearthd.spark.allocation.Internals;
+import io.hearthd.spark.eventlog.EventLog;
+import io.hearthd.spark.shim.Shims;
+
+/**
+ * Decides whether Hearth may use the internals of this release of Spark. A private field can keep
+ * its name and change its meaning, so the series must be one that Hearth is tested with. A patch
+ * release or a vendor's build can differ too, so it must also have the internals in use.
+ */
+public final class Release {
+  private Release() {}
+
+  /** Returns why Hearth must leave Spark's internals alone, or null. It changes nothing. */
+  public static String problem() {
+    String version = org.apache.spark.package$.MODULE$.SPARK_VERSION();
+    if (!TestedSeries.includes(version)) {
+      return "this version of Hearth has not been tested with Spark " + version;
+    }
+    try {
+      Shims.link();
+      Internals.check();
+      EventLog.checkInternals();
+      return null;
+    } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
+      return "Spark " + version + " differs from the tested builds (" + e + ")";
+    }
+  }
+}

@@ -1,0 +1,135 @@
+package io.hearthd.spark.driver;
+
+import io.hearthd.spark.HearthPlugin;
+import io.hearthd.spark.StockSpark;
+import io.hearthd.spark.files.Fetches;
+import io.hearthd.spark.shim.Shims;
+import java.io.File;
+import java.net.URI;
+import java.nio.file.Files;
+import org.apache.spark.SparkConf;
+import org.apache.spark.deploy.SparkSubmit;
+import org.apache.spark.deploy.SparkSubmitArguments;
+import org.apache.spark.util.DependencyUtils;
+import org.apache.spark.util.Utils;
+import scala.Option;
+import scala.Tuple4;
+
+/**
+ * SparkSubmit in client mode, as on Kubernetes, with three additions: it prepares the working
+ * directory, the application reads the deploy mode "cluster", and it adds Hearth's plugin.
+ */
+class ClusterSubmit extends SparkSubmit {
+  /** Holds the downloads that must not appear in the working directory. */
+  static final String DOWNLOADS = ".hearth-downloads";
+
+  @Override
+  @SuppressWarnings({"rawtypes", "unchecked"}) // the type arguments include Scala's Seq
+  public Tuple4 prepareSubmitEnvironment(SparkSubmitArguments args, Option hadoopConf) {
+    boolean isStock = StockSpark.isChosen(args.toSparkConf(Option.empty()));
+    if (!isStock) {
+      markRoutineLogRecords(args.mainClass());
+    }
+    String submitted = args.primaryResource();
+    prepareDirectory(args);
+    String local = args.primaryResource();
+    Tuple4 result = super.prepareSubmitEnvironment(args, hadoopConf);
+    SparkConf conf = (SparkConf) result._3();
+    conf.set("spark.submit.deployMode", "cluster");
+    if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
+      conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
+    }
+    File project = new File(".hearth-project.zip"); // see package projectzip
+    if (project.exists()) {
+      String own = conf.get("spark.archives", "");
+      conf.set("spark.archives", project.toURI() + "#.hearth-project," + own);
+    }
+    if (!isStock) {
+      HearthPlugin.addToClusterDriver(conf);
+    }
+    return result;
+  }
+
+  private static void markRoutineLogRecords(String mainClass) {
+    try {
+      LogMarker.install(mainClass);
+    } catch (RuntimeException
+        | LinkageError e) { // the job has replaced log4j, so --follow shows all its records
+    }
+  }
+
+  /**
+   * Copies the application's jar to the working directory and unpacks the archives there, unless
+   * that is done.
+   */
+  static void prepareDirectory(SparkSubmitArguments args) {
+    SparkConf conf = args.toSparkConf(Option.empty());
+    String location = args.primaryResource();
+    Fetches.begin();
+    try {
+      if (!args.isPython() && !args.isR() && !location.equals("spark-internal")) {
+        args.primaryResource_$eq(
+            fetch(Utils.resolveURI(location), new File(""), conf).toURI().toString());
+      }
+      if (args.archives() == null || args.archives().isEmpty()) {
+        return;
+      }
+      location = args.archives();
+      String[] archives =
+          DependencyUtils.resolveGlobPaths(location, Shims.storage().hadoopConf(conf)).split(",");
+      for (int i = 0; i < archives.length; i++) {
+        location = archives[i];
+        archives[i] = unpack(location, new File(DOWNLOADS + "/" + i), conf);
+      }
+      args.archives_$eq(String.join(",", archives));
+    } catch (Exception e) {
+      e.printStackTrace();
+      // The worker reports this line as the driver's reason. A query may hold a signature.
+      System.err.println(
+          ("Cannot fetch " + location + " on the worker: " + e).replaceAll("\\?\\S*", ""));
+      System.exit(1);
+    } finally {
+      Fetches.end();
+    }
+  }
+
+  /**
+   * Unpacks an archive under the name after its "#", or else its own. Returns where executors find
+   * it.
+   */
+  private static String unpack(String location, File downloads, SparkConf conf) throws Exception {
+    URI uri = Utils.resolveURI(location);
+    String name = new File(uri.getPath()).getName();
+    File target = new File(uri.getFragment() == null ? name : uri.getFragment()).getAbsoluteFile();
+    File source = new File(uri.getPath()).getAbsoluteFile();
+    if (isLocal(uri) && source.getCanonicalFile().equals(target.getCanonicalFile())) {
+      // The archive came with the submission, and its directory needs its name.
+      source = new File(downloads, name).getAbsoluteFile();
+      if (downloads.mkdirs()) {
+        Files.move(target.toPath(), source.toPath());
+      }
+      location = source.toURI().toString();
+    }
+    if (!target.exists()) {
+      Utils.unpack(isLocal(uri) ? source : fetch(uri, downloads, conf), target);
+    }
+    return location;
+  }
+
+  private static boolean isLocal(URI uri) {
+    return uri.getScheme().equals("file") || uri.getScheme().equals("local");
+  }
+
+  /** Returns the copy of a file in dir. */
+  private static File fetch(URI uri, File dir, SparkConf conf) throws Exception {
+    dir = dir.getAbsoluteFile();
+    File copy = new File(dir, new File(uri.getPath()).getName());
+    if (!copy.exists()) {
+      dir.mkdirs();
+      String url =
+          isLocal(uri) ? new File(uri.getPath()).toURI().toString() : uri.toString().split("#")[0];
+      Shims.storage().fetch(url, copy, conf);
+    }
+    return copy;
+  }
+}

@@ -1,0 +1,87 @@
+package io.hearthd.spark.driver;
+
+import io.hearthd.spark.TestedSeries;
+import io.hearthd.spark.shim.Shims;
+import java.io.File;
+import java.io.FileInputStream;
+import java.io.InputStreamReader;
+import java.io.Reader;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Properties;
+import org.apache.spark.SparkUserAppException;
+
+/** The main class of a cluster-mode driver. */
+public final class Driver {
+  private Driver() {}
+
+  /**
+   * The arguments are "prepare" or "run", the properties file, and the arguments of spark-submit.
+   * "prepare" only fills the working directory, for a JVM that needs the files on its class path.
+   */
+  public static void main(String[] args) throws Exception {
+    String[] submitArgs = withProperties(args[1], Arrays.asList(args).subList(2, args.length));
+    chooseIvyHome();
+    requireShims();
+    ClusterSubmit driver = new ClusterSubmit();
+    if (args[0].equals("prepare")) {
+      ClusterSubmit.prepareDirectory(driver.parseArguments(submitArgs));
+      System.exit(0); // a file system may have started threads
+    }
+    try {
+      driver.doSubmit(submitArgs);
+    } catch (Exception e) {
+      if (!(e instanceof SparkUserAppException)) {
+        throw e;
+      }
+      System.exit(((SparkUserAppException) e).exitCode());
+    }
+  }
+
+  private static void requireShims() {
+    try {
+      Shims.link();
+    } catch (IllegalStateException e) {
+      // The worker reports this line as the reason.
+      System.err.println(
+          "Error: Hearth cannot start a driver with Spark "
+              + TestedSeries.installedVersion()
+              + ": upgrade Hearth, or choose another release with --spark-version ("
+              + e.getMessage()
+              + ")");
+      System.exit(1);
+    }
+  }
+
+  /**
+   * Lets --packages work for an account without a usable home on this worker. spark.jars.ivy
+   * overrides it.
+   */
+  private static void chooseIvyHome() {
+    if (System.getProperty("ivy.home") == null
+        && !new File(System.getProperty("user.home")).canWrite()) {
+      System.setProperty("ivy.home", new File(ClusterSubmit.DOWNLOADS, "ivy").getAbsolutePath());
+    }
+  }
+
+  /** Passes the properties as options, because Spark trims the values in a properties file. */
+  private static String[] withProperties(String file, List rest) throws Exception {
+    Properties properties = new Properties();
+    // The worker removes the second file when the driver exits. See model.EnvSecretProperties.
+    for (String name : new String[] {file, System.getenv("HEARTH_SECRET_PROPERTIES")}) {
+      if (name != null) {
+        Reader in = new InputStreamReader(new FileInputStream(name), "UTF-8");
+        properties.load(in);
+        in.close();
+      }
+    }
+    List args = new ArrayList();
+    for (Object key : properties.keySet()) {
+      args.add("--conf");
+      args.add(key + "=" + properties.get(key));
+    }
+    args.addAll(rest);
+    return (String[]) args.toArray(new String[0]);
+  }
+}

@@ -1,0 +1,235 @@
+package io.hearthd.spark.files;
+
+import io.hearthd.spark.Plugins;
+import java.io.File;
+import java.io.FileNotFoundException;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.RandomAccessFile;
+import java.net.URI;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.attribute.PosixFileAttributes;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.LocalFileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.RawLocalFileSystem;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.plugin.*;
+
+/**
+ * Serves the working directory of a cluster-mode driver to its executors, so that relative paths
+ * work on hosts with separate disks (ADR 0046). FileClient is the other end.
+ *
+ * <p>A request is an array of the operation, a path, and arguments. The path is relative to DIR if
+ * it starts with "./", and otherwise as the program wrote it. The driver keeps no file open between
+ * requests, so a lost executor leaks nothing.
+ */
+public class FileServer implements DriverPlugin {
+  /** The most data in one message. Spark's heartbeats share the connection. */
+  static final int MAX_CHUNK = 1 << 20;
+
+  /** This process's working directory. */
+  static final File DIR = new File("").getAbsoluteFile();
+
+  private SparkContext context;
+  private RawLocalFileSystem hadoop;
+
+  public Map init(SparkContext context, PluginContext unused) {
+    this.context = context;
+    guardProject();
+    return Collections.singletonMap("dir", DIR.getPath());
+  }
+
+  private void guardProject() {
+    try {
+      Project.start(context);
+      ProjectFileSystem.install(context.hadoopConfiguration());
+      Plugins.addExtension(context.conf(), ProjectRules.class);
+    } catch (IOException e) {
+      boolean isNotebook = context.conf().contains("spark.hearth.connect.project");
+      if (isNotebook || new File(".hearth/left-out").length() > 0L) {
+        System.err.println(
+            "WARNING: Hearth: Spark will not notice if an input lacks files that were not sent: "
+                + e.getMessage());
+      }
+    }
+  }
+
+  /** Returns an exception as the response, because Spark would log and wrap one that is thrown. */
+  public Object receive(Object message) {
+    Object[] request = (Object[]) message;
+    try {
+      return serve((String) request[0], resolve((String) request[1]), (Object[]) request[2]);
+    } catch (NoSuchFileException e) {
+      return new FileNotFoundException("File " + e.getFile() + " does not exist");
+    } catch (IOException e) {
+      return e;
+    } catch (Project.IncompleteInputError e) {
+      return e;
+    }
+  }
+
+  /** Follows the links that the job has made, as the driver would, except to Hearth's files. */
+  private File resolve(String name) throws IOException {
+    File file = (name + "/").startsWith("./") ? new File(DIR, name) : asInProgram(name);
+    if (name.startsWith("/") || ("/" + name + "/").contains("/../") || isPrivate(file)) {
+      throw new IOException(file + " is not among the job's files");
+    }
+    return file;
+  }
+
+  /** A notebook's working directory can be below DIR. */
+  private File asInProgram(String path) throws IOException {
+    return local().pathToFile(new Path(path.startsWith("/") ? path : "./" + path));
+  }
+
+  private LocalFileSystem local() throws IOException {
+    return FileSystem.getLocal(context.hadoopConfiguration());
+  }
+
+  private static boolean isPrivate(File file) throws IOException {
+    return file.getCanonicalPath().startsWith(DIR.getCanonicalPath() + "/.hearth");
+  }
+
+  private Object serve(String operation, File file, Object[] args)
+      throws IOException, Project.IncompleteInputError {
+    switch (operation) {
+      case "exists":
+        return Boolean.valueOf(file.exists());
+      case "has-directory":
+        return Boolean.valueOf(asInProgram((String) args[0]).isDirectory());
+      case "status":
+        return new Status(file);
+      case "list":
+        requireComplete(file);
+        return list(file);
+      case "check":
+        requireComplete(file);
+        return Boolean.TRUE;
+      case "mkdirs":
+        return Boolean.valueOf(file.mkdirs() || file.isDirectory());
+      case "create":
+        new FileOutputStream(file, ((Boolean) args[0]).booleanValue()).close();
+        return new Status(file);
+      case "read":
+      case "write":
+        return transfer(file, (String) args[0], ((Long) args[1]).longValue(), args[2]);
+      case "rename":
+        return Boolean.valueOf(hadoop().rename(entry(file), entry(resolve((String) args[0]))));
+      case "delete":
+        return Boolean.valueOf(hadoop().delete(entry(file), ((Boolean) args[0]).booleanValue()));
+      case "chmod": // Hadoop would start a process
+        Files.setPosixFilePermissions(
+            file.toPath(), PosixFilePermissions.fromString((String) args[0]));
+        return Boolean.TRUE;
+      case "touch":
+        hadoop().setTimes(entry(file), ((Long) args[0]).longValue(), ((Long) args[1]).longValue());
+        return Boolean.TRUE;
+      default:
+        throw new IOException("the driver's version of Hearth cannot " + operation + " a file");
+    }
+  }
+
+  private void requireComplete(File file) throws IOException {
+    if (local() instanceof ProjectFileSystem) {
+      Project.requireComplete(Project.nameOf(file.toPath().normalize().toString()));
+    }
+  }
+
+  /** Refuses the directory itself, with which Hearth's files would be copied or deleted. */
+  private static Path entry(File file) throws IOException {
+    if (file.getCanonicalFile().equals(DIR.getCanonicalFile())) {
+      throw new IOException("an executor cannot replace the driver's directory");
+    }
+    return new Path(file.getPath());
+  }
+
+  private synchronized RawLocalFileSystem hadoop() throws IOException {
+    if (hadoop == null) {
+      hadoop = new RawLocalFileSystem();
+      hadoop.initialize(URI.create("file:///"), context.hadoopConfiguration());
+    }
+    return hadoop;
+  }
+
+  /** Returns a list with the Status of each entry of a directory, or the Status of a file. */
+  private static Object list(File dir) throws IOException {
+    Status own = new Status(dir);
+    if (!own.isDirectory) {
+      return own;
+    }
+    File[] files = dir.listFiles();
+    if (files == null) {
+      throw new IOException("cannot list " + dir);
+    }
+    List entries = new ArrayList();
+    for (File file : files) {
+      try {
+        if (!isPrivate(file)) {
+          entries.add(new Status(file));
+        }
+      } catch (NoSuchFileException e) { // it was deleted meanwhile
+      }
+    }
+    return entries;
+  }
+
+  /** Writes data if it is a byte array. Otherwise data is the number of bytes to read. */
+  private static byte[] transfer(File file, String inode, long offset, Object data)
+      throws IOException {
+    Status status = new Status(file);
+    if (!file.isFile() || !status.inode.equals(inode) || status.length < offset) {
+      throw new IOException(file + " was replaced while a task had it open");
+    }
+    boolean writes = data instanceof byte[];
+    RandomAccessFile open = new RandomAccessFile(file, writes ? "rw" : "r");
+    try {
+      open.seek(offset);
+      if (writes) {
+        open.write((byte[]) data);
+        return new byte[0];
+      }
+      byte[] read = new byte[Math.min(((Integer) data).intValue(), MAX_CHUNK)];
+      open.readFully(read);
+      return read;
+    } finally {
+      open.close();
+    }
+  }
+
+  /** Workers of different versions exchange this class, so its fields must stay. */
+  public static class Status implements java.io.Serializable {
+    private static final long serialVersionUID = 1L;
+
+    final String name;
+    final String path;
+    final String inode;
+    final String permissions;
+    final boolean isDirectory;
+    final long length;
+    final long modifiedMs;
+
+    Status(File file) throws IOException {
+      if (!file.exists()) { // also below a regular file, for which NIO has another exception
+        throw new NoSuchFileException(file.getPath());
+      }
+      PosixFileAttributes read =
+          (PosixFileAttributes)
+              Files.readAttributes(file.toPath(), PosixFileAttributes.class, new LinkOption[0]);
+      name = file.getName();
+      path = file.getPath();
+      inode = read.fileKey().toString();
+      permissions = PosixFilePermissions.toString(read.permissions());
+      isDirectory = read.isDirectory();
+      length = read.size();
+      modifiedMs = read.lastModifiedTime().toMillis();
+    }
+  }
+}

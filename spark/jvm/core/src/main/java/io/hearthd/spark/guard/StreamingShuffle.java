@@ -1,0 +1,53 @@
+package io.hearthd.spark.guard;
+
+import org.apache.spark.network.TransportContext;
+import org.apache.spark.network.util.TransportConf;
+
+/**
+ * Keeps a task from opening the port of Spark 4.3's streaming shuffle, unless its job accepts the
+ * risk. Spark makes no handshake on that port, even with spark.authenticate, so ConnectionGuard
+ * cannot tell the reader of the shuffle from a stranger.
+ */
+public class StreamingShuffle {
+  /** See jvm.StreamingShuffleProperty. */
+  private static final String OPT_IN = "spark.hearth.allowUnauthenticatedStreamingShuffle";
+
+  /** Spark calls this before it opens any port of its transport: see GuardInstaller. */
+  public static void checkServer(TransportContext context) throws Exception {
+    TransportConf conf = context.getConf();
+    if (!uses(conf) || !ConnectionGuard.isTrue(conf.get("spark.authenticate", "false"))) {
+      return;
+    }
+    String ofSession = taskProperty(OPT_IN);
+    if (ConnectionGuard.isTrue(ofSession != null ? ofSession : conf.get(OPT_IN, "false"))) {
+      return;
+    }
+    throw new SecurityException(
+        "Hearth refuses this query, because its streaming shuffle (real-time mode) has no "
+            + "authentication: anyone who reaches an executor could take its rows. Use another "
+            + "trigger, or accept that with "
+            + OPT_IN
+            + "=true");
+  }
+
+  /** Reports whether conf is that of a writer or a reader of a streaming shuffle. */
+  static boolean uses(TransportConf conf) {
+    return conf.getModuleName().startsWith("streaming-shuffle");
+  }
+
+  /**
+   * Returns a property of the running task, or null. Spark SQL copies the session's settings to
+   * these, and a user of Spark Connect can change no others. TaskContext is a Scala class.
+   */
+  private static String taskProperty(String name) throws Exception {
+    Class tasks = Class.forName("org.apache.spark.TaskContext");
+    Object task = tasks.getMethod("get", new Class[0]).invoke(null, new Object[0]);
+    if (task == null) {
+      return null;
+    }
+    return (String)
+        tasks
+            .getMethod("getLocalProperty", new Class[] {String.class})
+            .invoke(task, new Object[] {name});
+  }
+}

@@ -1,0 +1,102 @@
+package io.hearthd.spark.startup;
+
+import java.io.File;
+import java.io.IOException;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.UUID;
+import java.util.zip.ZipEntry;
+import java.util.zip.ZipFile;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.java.JavaSparkContext;
+import org.apache.spark.deploy.PythonRunner;
+import org.apache.spark.sql.SparkSession;
+
+/** A local job that loads the classes which most executors and drivers need. */
+public class Training {
+  /** These packages are cached whole, with their subpackages. */
+  private static final String[] PACKAGES = {
+    // A local job has no master, and sends nothing between a driver and executors.
+    "io/netty/channel/nio/",
+    "org/apache/spark/deploy/client/",
+    "org/apache/spark/executor/",
+    "org/apache/spark/network/",
+    "org/apache/spark/rpc/",
+    "org/apache/spark/scheduler/",
+    // One missing class of Janino would make a JVM verify the signature of its jar.
+    "org/codehaus/commons/compiler/",
+    "org/codehaus/janino/",
+  };
+
+  public static void main(String[] args) throws IOException {
+    // All users trust the class cache, so none must be able to call this JVM.
+    System.setProperty("spark.authenticate", "true");
+    System.setProperty("spark.connect.authenticate.token", UUID.randomUUID().toString());
+    System.setProperty("spark.connect.grpc.binding.address", "127.0.0.1");
+    System.setProperty("spark.connect.grpc.binding.port", "0");
+    System.setProperty("spark.sql.shuffle.partitions", "2");
+    // As in EventLog.java.
+    System.setProperty("spark.eventLog.enabled", "true");
+    System.setProperty("spark.eventLog.dir", new File("").getAbsolutePath());
+    System.setProperty("spark.eventLog.rolling.enabled", "true");
+    System.setProperty("spark.eventLog.compress", "false");
+    // Other work may starve this job.
+    System.setProperty("spark.python.authenticate.socketTimeout", "5min");
+    try {
+      PythonRunner.main(new String[] {"training.py", ""});
+    } catch (Exception e) { // the host may have no Python that suits this Spark
+      e.printStackTrace();
+    }
+    SparkSession spark = SparkSession.builder().getOrCreate();
+    new JavaSparkContext(spark.sparkContext())
+        .parallelize(Arrays.asList(args), 2)
+        .distinct()
+        .count();
+    spark.range(0L, 100L, 1L, 2).selectExpr(new String[] {"id % 7"}).distinct().count();
+    if (!spark.version().startsWith("3.")) { // whose Connect server would ignore the token
+      trainConnect(spark.sparkContext());
+    }
+    for (String entry : System.getProperty("java.class.path").split(File.pathSeparator)) {
+      if (entry.endsWith(".jar") && new File(entry).isFile()) {
+        loadPackages(entry);
+      }
+    }
+    System.exit(0);
+  }
+
+  /** Loads the classes of PACKAGES that a jar has, without initializing them. */
+  private static void loadPackages(String jar) throws IOException {
+    ZipFile zip = new ZipFile(jar);
+    for (Object entry : Collections.list(zip.entries())) {
+      String path = ((ZipEntry) entry).getName();
+      for (String prefix : PACKAGES) {
+        if (path.startsWith(prefix) && path.endsWith(".class")) {
+          load(path.substring(0, path.lastIndexOf('.')).replace('/', '.'));
+        }
+      }
+    }
+    zip.close();
+  }
+
+  private static void load(String name) {
+    try {
+      Class.forName(name, false, ClassLoader.getSystemClassLoader());
+    } catch (Throwable e) { // a LinkageError, if the class needs an optional library
+      System.err.println("Cannot load " + name + ": " + e);
+    }
+  }
+
+  private static void trainConnect(SparkContext context) {
+    try {
+      Class service = Class.forName("org.apache.spark.sql.connect.service.SparkConnectService");
+      service
+          .getMethod("start", new Class[] {SparkContext.class})
+          .invoke(null, new Object[] {context});
+      // The class is in another module, which needs Spark 4.
+      Class<?> warmUp = Class.forName("io.hearthd.spark.connect.WarmUp");
+      ((Runnable) warmUp.getConstructor().newInstance()).run();
+    } catch (Exception e) { // a custom build may lack Spark Connect
+      e.printStackTrace();
+    }
+  }
+}

@@ -1,0 +1,44 @@
+package io.hearthd.spark.shim.spark4;
+
+import io.hearthd.spark.shim.Sequences;
+import java.util.List;
+import java.util.function.Function;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.deploy.history.EventLogFileReader;
+import org.apache.spark.scheduler.SparkListenerJobStart;
+import org.apache.spark.scheduler.StageInfo;
+import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.storage.RDDInfo;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** For Scala 2.13. The JVM resolves a method reference as it creates it. */
+public final class SequencesShim implements Sequences {
+  private final Function<StageInfo, Seq<RDDInfo>> rddInfos = StageInfo::rddInfos;
+  private final Function<SparkListenerJobStart, Seq<StageInfo>> stageInfos =
+      SparkListenerJobStart::stageInfos;
+  private final Function<FileIndex, Seq<Path>> rootPaths = FileIndex::rootPaths;
+  private final Function<EventLogFileReader, Seq<FileStatus>> eventLogFiles =
+      EventLogFileReader::listEventLogFiles;
+
+  @Override
+  public List<RDDInfo> rddInfos(StageInfo stage) {
+    return CollectionConverters.asJava(rddInfos.apply(stage));
+  }
+
+  @Override
+  public List<StageInfo> stageInfos(SparkListenerJobStart job) {
+    return CollectionConverters.asJava(stageInfos.apply(job));
+  }
+
+  @Override
+  public List<Path> rootPaths(FileIndex index) {
+    return CollectionConverters.asJava(rootPaths.apply(index));
+  }
+
+  @Override
+  public List<FileStatus> eventLogFiles(EventLogFileReader log) {
+    return CollectionConverters.asJava(eventLogFiles.apply(log));
+  }
+}
