@@ -5,6 +5,7 @@ import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.files.Fetches;
 import io.hearthd.spark.shim.Shims;
 import java.io.File;
+import java.io.IOException;
 import java.net.URI;
 import java.nio.file.Files;
 import org.apache.spark.SparkConf;
@@ -19,7 +20,7 @@ import scala.Tuple4;
  * SparkSubmit in client mode, as on Kubernetes, with three additions: it prepares the working
  * directory, the application reads the deploy mode "cluster", and it adds Hearth's plugin.
  */
-class ClusterSubmit extends SparkSubmit {
+final class ClusterSubmit extends SparkSubmit {
   /** Holds the downloads that must not appear in the working directory. */
   static final String DOWNLOADS = ".hearth-downloads";
 
@@ -97,7 +98,7 @@ class ClusterSubmit extends SparkSubmit {
    * Unpacks an archive under the name after its "#", or else its own. Returns where executors find
    * it.
    */
-  private static String unpack(String location, File downloads, SparkConf conf) throws Exception {
+  private static String unpack(String location, File downloads, SparkConf conf) throws IOException {
     URI uri = Utils.resolveURI(location);
     String name = new File(uri.getPath()).getName();
     File target = new File(uri.getFragment() == null ? name : uri.getFragment()).getAbsoluteFile();
@@ -121,7 +122,7 @@ class ClusterSubmit extends SparkSubmit {
   }
 
   /** Returns the copy of a file in dir. */
-  private static File fetch(URI uri, File dir, SparkConf conf) throws Exception {
+  private static File fetch(URI uri, File dir, SparkConf conf) {
     dir = dir.getAbsoluteFile();
     File copy = new File(dir, new File(uri.getPath()).getName());
     if (!copy.exists()) {

@@ -1,11 +1,14 @@
 package io.hearthd.spark.driver;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.time.DateTimeException;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.time.ZoneOffset;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.Map;
@@ -14,7 +17,9 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
-import org.apache.spark.api.plugin.*;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.PluginContext;
+import org.apache.spark.launcher.JavaModuleOptions;
 import org.apache.spark.scheduler.SparkListener;
 import org.apache.spark.scheduler.SparkListenerEvent;
 
@@ -22,7 +27,7 @@ import org.apache.spark.scheduler.SparkListenerEvent;
  * Deals with the ways in which a program silently behaves differently as a cluster-mode driver than
  * with "python etl.py" on a laptop. It prints each warning once.
  */
-public class Differences extends SparkListener implements DriverPlugin {
+public final class Differences extends SparkListener implements DriverPlugin {
   /**
    * The properties that must be known before the JVM starts. On a laptop, the program's builder
    * starts the JVM, so they work there.
@@ -37,11 +42,12 @@ public class Differences extends SparkListener implements DriverPlugin {
   };
 
   private static final long HALF_A_YEAR_SECONDS = 182L * 24L * 3600L;
-  private static final Set WARNED = new HashSet();
+  private static final Set<String> WARNED = new HashSet<>();
 
   private SparkContext context;
 
-  public Map init(SparkContext context, PluginContext unused) {
+  @Override
+  public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
     checkMaster();
     checkStartupProperties(context.conf());
@@ -50,6 +56,7 @@ public class Differences extends SparkListener implements DriverPlugin {
   }
 
   /** Spark calls this last in the constructor of SparkContext. */
+  @Override
   public void registerMetrics(String app, PluginContext unused) {
     context.addSparkListener(this);
     followNotebook();
@@ -67,7 +74,7 @@ public class Differences extends SparkListener implements DriverPlugin {
           String.format(
               "the program has chosen the master %s, so it gets no executors and runs entirely in"
                   + " its driver, which has a heap of %s; remove .master(...) to use the cluster",
-              new Object[] {context.master(), System.getProperty("spark.driver.memory")}));
+              context.master(), System.getProperty("spark.driver.memory")));
     }
   }
 
@@ -81,7 +88,7 @@ public class Differences extends SparkListener implements DriverPlugin {
             String.format(
                 "the program sets %1$s after its driver has started, which is too late for the"
                     + " driver; submit with --conf %1$s=%2$s",
-                new Object[] {name, shown}));
+                name, shown));
       }
     }
   }
@@ -95,7 +102,7 @@ public class Differences extends SparkListener implements DriverPlugin {
     // SparkContext adds options of its own, and SparkSubmit turns paths into URLs.
     String own = wanted;
     if (name.endsWith("Options")) {
-      own = own.replace(org.apache.spark.launcher.JavaModuleOptions.defaultModuleOptions(), "");
+      own = own.replace(JavaModuleOptions.defaultModuleOptions(), "");
       own = own.replaceAll("-Djava.net.preferIPv6Addresses=\\w+|-Ddev.ludovic.netlib\\S+", "");
     }
     for (String entry : own.split("[, ]")) {
@@ -116,7 +123,7 @@ public class Differences extends SparkListener implements DriverPlugin {
           String.format(
               "this job has the time zone %s and your machine has %2$s, so dates may differ; submit"
                   + " with --env TZ=%2$s, or set spark.sql.session.timeZone",
-              new Object[] {ZoneId.systemDefault(), submitter}));
+              ZoneId.systemDefault(), submitter));
     }
   }
 
@@ -124,7 +131,7 @@ public class Differences extends SparkListener implements DriverPlugin {
     Instant now = Instant.now();
     try {
       for (Instant time : new Instant[] {now, now.plusSeconds(HALF_A_YEAR_SECONDS)}) {
-        Object own = time.atZone(ZoneId.systemDefault()).getOffset();
+        ZoneOffset own = time.atZone(ZoneId.systemDefault()).getOffset();
         if (!own.equals(time.atZone(ZoneId.of(name)).getOffset())) {
           return true;
         }
@@ -139,7 +146,7 @@ public class Differences extends SparkListener implements DriverPlugin {
     File record = new File(".hearth-notebook-dir");
     try {
       if (record.exists()) {
-        Path directory = new Path(new String(Files.readAllBytes(record.toPath()), "UTF-8"));
+        Path directory = new Path(new String(Files.readAllBytes(record.toPath()), UTF_8));
         FileSystem.getLocal(context.hadoopConfiguration()).setWorkingDirectory(directory);
       }
     } catch (IOException e) {
@@ -150,8 +157,9 @@ public class Differences extends SparkListener implements DriverPlugin {
   /**
    * Only the session catalog sends this event. Derby keeps an embedded metastore in metastore_db.
    */
+  @Override
   public void onOtherEvent(SparkListenerEvent event) {
-    if (!((Object) event).getClass().getName().endsWith(".catalog.CreateTableEvent")) {
+    if (!event.getClass().getName().endsWith(".catalog.CreateTableEvent")) {
       return;
     }
     String catalog = context.conf().get("spark.sql.catalogImplementation", "in-memory");

@@ -1,9 +1,12 @@
 package io.hearthd.spark.driver;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.hearthd.spark.TestedSeries;
 import io.hearthd.spark.shim.Shims;
 import java.io.File;
 import java.io.FileInputStream;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.Reader;
 import java.util.ArrayList;
@@ -20,7 +23,7 @@ public final class Driver {
    * The arguments are "prepare" or "run", the properties file, and the arguments of spark-submit.
    * "prepare" only fills the working directory, for a JVM that needs the files on its class path.
    */
-  public static void main(String[] args) throws Exception {
+  public static void main(String[] args) throws IOException {
     String[] submitArgs = withProperties(args[1], Arrays.asList(args).subList(2, args.length));
     chooseIvyHome();
     requireShims();
@@ -66,22 +69,22 @@ public final class Driver {
   }
 
   /** Passes the properties as options, because Spark trims the values in a properties file. */
-  private static String[] withProperties(String file, List rest) throws Exception {
+  private static String[] withProperties(String file, List<String> rest) throws IOException {
     Properties properties = new Properties();
     // The worker removes the second file when the driver exits. See model.EnvSecretProperties.
     for (String name : new String[] {file, System.getenv("HEARTH_SECRET_PROPERTIES")}) {
       if (name != null) {
-        Reader in = new InputStreamReader(new FileInputStream(name), "UTF-8");
-        properties.load(in);
-        in.close();
+        try (Reader in = new InputStreamReader(new FileInputStream(name), UTF_8)) {
+          properties.load(in);
+        }
       }
     }
-    List args = new ArrayList();
+    List<String> args = new ArrayList<>();
     for (Object key : properties.keySet()) {
       args.add("--conf");
       args.add(key + "=" + properties.get(key));
     }
     args.addAll(rest);
-    return (String[]) args.toArray(new String[0]);
+    return args.toArray(new String[0]);
   }
 }

@@ -7,6 +7,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.logging.log4j.Level;
 import org.apache.logging.log4j.LogManager;
+import org.apache.logging.log4j.core.Appender;
 import org.apache.logging.log4j.core.Filter;
 import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.core.LoggerContext;
@@ -23,7 +24,7 @@ import org.apache.logging.log4j.core.filter.AbstractFilter;
  *
  * <p>Nothing is marked if the job brings a log4j configuration, or once it changes the log level.
  */
-public class LogMarker extends AbstractFilter implements PropertyChangeListener {
+final class LogMarker extends AbstractFilter implements PropertyChangeListener {
   /** Matches the classes of Spark, and of the libraries through which it reads and writes. */
   private static final Pattern SPARK_LOGGER =
       Pattern.compile(
@@ -56,16 +57,17 @@ public class LogMarker extends AbstractFilter implements PropertyChangeListener 
   }
 
   /** Marks records from now on. mainClass may be null. */
-  public static void install(String mainClass) {
+  static void install(String mainClass) {
     LogMarker marker = new LogMarker(mainClass);
     marker.context.addPropertyChangeListener(marker);
     marker.propertyChange(null);
   }
 
   /** Log4j calls this when a level changes, and each time that Spark loads the configuration. */
+  @Override
   public void propertyChange(PropertyChangeEvent unused) {
     Configuration config = context.getConfiguration();
-    Object appender = config.getAppenders().get("console");
+    Appender appender = config.getAppenders().get("console");
     if (!(appender instanceof ConsoleAppender) || !comesWithSpark(config)) {
       return;
     }
@@ -81,12 +83,13 @@ public class LogMarker extends AbstractFilter implements PropertyChangeListener 
 
   /** Reports whether config is Spark's default or the installation's, and so not the job's. */
   private static boolean comesWithSpark(Configuration config) {
-    String location = String.valueOf((Object) config.getConfigurationSource().getLocation());
+    String location = String.valueOf(config.getConfigurationSource().getLocation());
     return location.endsWith("org/apache/spark/log4j2-defaults.properties")
         || location.startsWith(System.getenv("SPARK_HOME") + "/conf/");
   }
 
   /** Writes a routine record in place of the appender. */
+  @Override
   public Filter.Result filter(LogEvent event) {
     if (!isRoutine(event)) {
       return Filter.Result.NEUTRAL;
@@ -105,7 +108,7 @@ public class LogMarker extends AbstractFilter implements PropertyChangeListener 
   }
 
   private boolean isRoutine(LogEvent event) {
-    String logger = String.valueOf((Object) event.getLoggerName());
+    String logger = String.valueOf(event.getLoggerName());
     boolean harmless =
         event.getLevel() == Level.WARN
             && HARMLESS_WARNING.matcher("" + event.getMessage().getFormattedMessage()).lookingAt();

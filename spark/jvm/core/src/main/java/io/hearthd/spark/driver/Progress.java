@@ -1,5 +1,7 @@
 package io.hearthd.spark.driver;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
@@ -10,10 +12,12 @@ import java.util.List;
 import java.util.Map;
 import java.util.Timer;
 import java.util.TimerTask;
+import java.util.UUID;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkStageInfo;
 import org.apache.spark.SparkStatusTracker;
-import org.apache.spark.api.plugin.*;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.scheduler.SparkListener;
 import org.apache.spark.scheduler.SparkListenerEvent;
 import org.apache.spark.sql.streaming.StreamingQueryListener;
@@ -25,7 +29,7 @@ import scala.Option;
  * tasks, 4 executors (collect at etl.py:9)". The worker serves the file as api.LogProgress. The
  * figures come from Spark's public API, so they do not depend on Release.
  */
-public class Progress extends TimerTask implements DriverPlugin {
+public final class Progress extends TimerTask implements DriverPlugin {
   private static final File FILE = new File(".hearth-progress");
   private static final long INTERVAL_MS = 1000L;
 
@@ -35,18 +39,21 @@ public class Progress extends TimerTask implements DriverPlugin {
   private String written = "";
   private boolean stopped;
 
-  public Map init(SparkContext context, PluginContext unused) {
+  @Override
+  public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
     return Collections.emptyMap();
   }
 
   /** Spark calls this last in the constructor of SparkContext. */
+  @Override
   public synchronized void registerMetrics(String app, PluginContext unused) {
     context.addSparkListener(lastBatch);
     timer = new Timer("hearth-progress", true);
     timer.schedule(this, 0L, INTERVAL_MS);
   }
 
+  @Override
   public synchronized void shutdown() {
     stopped = true;
     if (timer != null) {
@@ -55,6 +62,7 @@ public class Progress extends TimerTask implements DriverPlugin {
     FILE.delete();
   }
 
+  @Override
   public synchronized void run() {
     try {
       if (!stopped) {
@@ -72,11 +80,8 @@ public class Progress extends TimerTask implements DriverPlugin {
       return;
     }
     File next = new File(FILE.getPath() + ".new");
-    FileOutputStream out = new FileOutputStream(next);
-    try {
-      out.write(line.getBytes("UTF-8"));
-    } finally {
-      out.close();
+    try (FileOutputStream out = new FileOutputStream(next)) {
+      out.write(line.getBytes(UTF_8));
     }
     next.renameTo(FILE);
     written = line;
@@ -85,12 +90,12 @@ public class Progress extends TimerTask implements DriverPlugin {
   /** The call site comes last, because a terminal cuts off the end of the line. */
   private String describe() {
     SparkStatusTracker tracker = context.statusTracker();
-    List parts = new ArrayList();
+    List<String> parts = new ArrayList<>();
     String batch = lastBatch.text;
     if (batch != null) {
       parts.add(batch);
     }
-    List stages = activeStages(tracker);
+    List<SparkStageInfo> stages = activeStages(tracker);
     if (!stages.isEmpty()) {
       parts.add(describeStages(stages));
     }
@@ -107,18 +112,18 @@ public class Progress extends TimerTask implements DriverPlugin {
       return line;
     }
     // Most calls from PySpark have no line number, and name only a class of the JVM.
-    String callSite = ((SparkStageInfo) stages.get(0)).name().replaceFirst(" at .*/", " at ");
+    String callSite = stages.get(0).name().replaceFirst(" at .*/", " at ");
     boolean isInternal = callSite.endsWith(":0") || callSite.startsWith("$anonfun");
     return isInternal ? line : line + " (" + callSite + ")";
   }
 
-  /** Returns a SparkStageInfo for each active stage, oldest first. */
-  private static List activeStages(SparkStatusTracker tracker) {
+  /** Returns the active stages, oldest first. */
+  private static List<SparkStageInfo> activeStages(SparkStatusTracker tracker) {
     int[] ids = tracker.getActiveStageIds();
     Arrays.sort(ids);
-    List stages = new ArrayList();
+    List<SparkStageInfo> stages = new ArrayList<>();
     for (int id : ids) {
-      Option stage = tracker.getStageInfo(id);
+      Option<SparkStageInfo> stage = tracker.getStageInfo(id);
       if (stage.isDefined()) {
         stages.add(stage.get());
       }
@@ -126,17 +131,16 @@ public class Progress extends TimerTask implements DriverPlugin {
     return stages;
   }
 
-  private static String describeStages(List stages) {
+  private static String describeStages(List<SparkStageInfo> stages) {
     long done = 0L;
     long total = 0L;
     long failed = 0L;
-    for (Object each : stages) {
-      SparkStageInfo stage = (SparkStageInfo) each;
+    for (SparkStageInfo stage : stages) {
       done += Math.min(stage.numCompletedTasks(), stage.numTasks()); // a task may run twice
       total += stage.numTasks();
       failed += stage.numFailedTasks();
     }
-    String name = "stage " + ((SparkStageInfo) stages.get(0)).stageId();
+    String name = "stage " + stages.get(0).stageId();
     if (stages.size() > 1) {
       name += " and " + (stages.size() - 1) + " more";
     }
@@ -156,11 +160,12 @@ public class Progress extends TimerTask implements DriverPlugin {
   /** Describes the latest batch of any streaming query, in any session, until that query ends. */
   static class LastBatch extends SparkListener {
     volatile String text;
-    private Object runId;
+    private UUID runId;
 
+    @Override
     public void onOtherEvent(SparkListenerEvent event) {
       try {
-        update((Object) event);
+        update(event);
       } catch (LinkageError e) { // it would stop the SparkContext
         text = null;
       }

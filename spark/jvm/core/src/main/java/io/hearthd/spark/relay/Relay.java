@@ -1,10 +1,16 @@
 package io.hearthd.spark.relay;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.netty.bootstrap.Bootstrap;
 import io.netty.bootstrap.ServerBootstrap;
 import io.netty.buffer.ByteBufUtil;
 import io.netty.buffer.Unpooled;
-import io.netty.channel.*;
+import io.netty.channel.Channel;
+import io.netty.channel.ChannelFuture;
+import io.netty.channel.ChannelHandlerContext;
+import io.netty.channel.ChannelInboundHandlerAdapter;
+import io.netty.channel.ChannelInitializer;
 import io.netty.channel.nio.NioEventLoopGroup;
 import io.netty.channel.socket.nio.NioServerSocketChannel;
 import io.netty.channel.socket.nio.NioSocketChannel;
@@ -19,7 +25,7 @@ import java.nio.file.Files;
 import java.security.MessageDigest;
 
 /** The port for the masters. Spark's own listener is on loopback, and has no TLS. */
-public class Relay extends ChannelInitializer {
+public final class Relay extends ChannelInitializer<Channel> {
   /** Ends the calls of a master that has lost power. The others send heartbeats. */
   static final int SILENCE_SECONDS = 45;
 
@@ -29,16 +35,16 @@ public class Relay extends ChannelInitializer {
   /** The port of Spark's listener, or 0 until Spark has started. */
   public static volatile int sparkPort;
 
-  SslContext tls;
+  private SslContext tls;
 
   /** Derives the masters' token from this attempt's secret, like serverToken in spark/connect. */
   public static String deriveToken() throws Exception {
     String secret =
         new String(
-                Files.readAllBytes(new File(System.getenv("HEARTH_SECRET_FILE")).toPath()), "UTF-8")
+                Files.readAllBytes(new File(System.getenv("HEARTH_SECRET_FILE")).toPath()), UTF_8)
             .trim();
     byte[] digest =
-        MessageDigest.getInstance("SHA-256").digest(("spark-connect:" + secret).getBytes("UTF-8"));
+        MessageDigest.getInstance("SHA-256").digest(("spark-connect:" + secret).getBytes(UTF_8));
     return ByteBufUtil.hexDump(digest);
   }
 
@@ -51,7 +57,7 @@ public class Relay extends ChannelInitializer {
               ApplicationProtocolConfig.Protocol.ALPN,
               ApplicationProtocolConfig.SelectorFailureBehavior.NO_ADVERTISE,
               ApplicationProtocolConfig.SelectedListenerFailureBehavior.ACCEPT,
-              new String[] {"h2"});
+              "h2");
       tls =
           SslContextBuilder.forServer(new File(dir, "cert.pem"), new File(dir, "key.pem"))
               .applicationProtocolConfig(http2)
@@ -66,20 +72,22 @@ public class Relay extends ChannelInitializer {
     return ((InetSocketAddress) bound.channel().localAddress()).getPort();
   }
 
+  @Override
   protected void initChannel(Channel master) {
     master.pipeline().addLast("timeout", new ReadTimeoutHandler(SILENCE_SECONDS));
     if (tls != null) {
       master.pipeline().addLast("tls", tls.newHandler(master.alloc()));
     }
-    if (Relay.sparkPort == 0) {
+    if (sparkPort == 0) {
       master
           .pipeline()
           .addLast(
               "refuse",
               new Quiet() {
+                @Override
                 public void channelActive(ChannelHandlerContext ctx) {
                   // The master disconnects.
-                  ctx.writeAndFlush(Unpooled.wrappedBuffer(new byte[] {Relay.STILL_STARTING}));
+                  ctx.writeAndFlush(Unpooled.wrappedBuffer(new byte[] {STILL_STARTING}));
                 }
               });
       return;
@@ -93,41 +101,46 @@ public class Relay extends ChannelInitializer {
         .pipeline()
         .addLast(
             "pipe",
-            new Pipe(client.connect(InetAddress.getLoopbackAddress(), Relay.sparkPort).channel()));
-  }
-}
-
-/** Closes a connection after an error. Logging it would let anyone fill the log. */
-class Quiet extends ChannelInboundHandlerAdapter {
-  public void exceptionCaught(ChannelHandlerContext ctx, Throwable cause) {
-    ctx.close();
-  }
-}
-
-/**
- * Copies the bytes of its connection to a peer, and pauses the peer while its own connection is
- * full.
- */
-class Pipe extends Quiet {
-  final Channel peer;
-
-  Pipe(Channel peer) {
-    this.peer = peer;
+            new Pipe(client.connect(InetAddress.getLoopbackAddress(), sparkPort).channel()));
   }
 
-  public void channelActive(ChannelHandlerContext ctx) {
-    peer.config().setAutoRead(true);
+  /** Closes a connection after an error. Logging it would let anyone fill the log. */
+  private static class Quiet extends ChannelInboundHandlerAdapter {
+    @Override
+    public void exceptionCaught(ChannelHandlerContext ctx, Throwable cause) {
+      ctx.close();
+    }
   }
 
-  public void channelRead(ChannelHandlerContext ctx, Object bytes) {
-    peer.writeAndFlush(bytes);
-  }
+  /**
+   * Copies the bytes of its connection to a peer, and pauses the peer while its own connection is
+   * full.
+   */
+  private static class Pipe extends Quiet {
+    final Channel peer;
 
-  public void channelWritabilityChanged(ChannelHandlerContext ctx) {
-    peer.config().setAutoRead(ctx.channel().isWritable());
-  }
+    Pipe(Channel peer) {
+      this.peer = peer;
+    }
 
-  public void channelUnregistered(ChannelHandlerContext ctx) {
-    peer.close();
+    @Override
+    public void channelActive(ChannelHandlerContext ctx) {
+      peer.config().setAutoRead(true);
+    }
+
+    @Override
+    public void channelRead(ChannelHandlerContext ctx, Object bytes) {
+      peer.writeAndFlush(bytes);
+    }
+
+    @Override
+    public void channelWritabilityChanged(ChannelHandlerContext ctx) {
+      peer.config().setAutoRead(ctx.channel().isWritable());
+    }
+
+    @Override
+    public void channelUnregistered(ChannelHandlerContext ctx) {
+      peer.close();
+    }
   }
 }

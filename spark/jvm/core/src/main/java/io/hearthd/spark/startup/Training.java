@@ -13,7 +13,7 @@ import org.apache.spark.deploy.PythonRunner;
 import org.apache.spark.sql.SparkSession;
 
 /** A local job that loads the classes which most executors and drivers need. */
-public class Training {
+public final class Training {
   /** These packages are cached whole, with their subpackages. */
   private static final String[] PACKAGES = {
     // A local job has no master, and sends nothing between a driver and executors.
@@ -27,6 +27,8 @@ public class Training {
     "org/codehaus/commons/compiler/",
     "org/codehaus/janino/",
   };
+
+  private Training() {}
 
   public static void main(String[] args) throws IOException {
     // All users trust the class cache, so none must be able to call this JVM.
@@ -52,7 +54,7 @@ public class Training {
         .parallelize(Arrays.asList(args), 2)
         .distinct()
         .count();
-    spark.range(0L, 100L, 1L, 2).selectExpr(new String[] {"id % 7"}).distinct().count();
+    spark.range(0L, 100L, 1L, 2).selectExpr("id % 7").distinct().count();
     if (!spark.version().startsWith("3.")) { // whose Connect server would ignore the token
       trainConnect(spark.sparkContext());
     }
@@ -66,16 +68,16 @@ public class Training {
 
   /** Loads the classes of PACKAGES that a jar has, without initializing them. */
   private static void loadPackages(String jar) throws IOException {
-    ZipFile zip = new ZipFile(jar);
-    for (Object entry : Collections.list(zip.entries())) {
-      String path = ((ZipEntry) entry).getName();
-      for (String prefix : PACKAGES) {
-        if (path.startsWith(prefix) && path.endsWith(".class")) {
-          load(path.substring(0, path.lastIndexOf('.')).replace('/', '.'));
+    try (ZipFile zip = new ZipFile(jar)) {
+      for (ZipEntry entry : Collections.list(zip.entries())) {
+        String path = entry.getName();
+        for (String prefix : PACKAGES) {
+          if (path.startsWith(prefix) && path.endsWith(".class")) {
+            load(path.substring(0, path.lastIndexOf('.')).replace('/', '.'));
+          }
         }
       }
     }
-    zip.close();
   }
 
   private static void load(String name) {
@@ -88,10 +90,8 @@ public class Training {
 
   private static void trainConnect(SparkContext context) {
     try {
-      Class service = Class.forName("org.apache.spark.sql.connect.service.SparkConnectService");
-      service
-          .getMethod("start", new Class[] {SparkContext.class})
-          .invoke(null, new Object[] {context});
+      Class<?> service = Class.forName("org.apache.spark.sql.connect.service.SparkConnectService");
+      service.getMethod("start", SparkContext.class).invoke(null, context);
       // The class is in another module, which needs Spark 4.
       Class<?> warmUp = Class.forName("io.hearthd.spark.connect.WarmUp");
       ((Runnable) warmUp.getConstructor().newInstance()).run();

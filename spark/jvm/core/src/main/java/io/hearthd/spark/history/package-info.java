@@ -1,0 +1,2 @@
+/** Runs Spark's History Server for one finished application. */
+package io.hearthd.spark.history;
