@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -58,12 +59,24 @@ func TestSparkAllocation_PluginNoticesChangedInternals(t *testing.T) {
 		for _, tc := range []struct{ class, old, replacement, want string }{
 			{"ExecutorAllocationManager", "maxNumExecutors", "topNumExecutors", "maxNumExecutors"},
 			{"scheduler/DAGScheduler", "checkBarrierStageWithDyn", "probeBarrierStageWithDyn", "checkBarrierStageWithDyn"},
+			{"SparkContext", "_eventLogDir", "_eventLogDiz", "_eventLogDir"},
 			{"storage/RDDBlockId", "(II)V", "(IS)V", "NoSuchMethodError.*RDDBlockId"}, // its constructor
 		} {
 			patch := patchSpark(t, s, "org/apache/spark/"+tc.class+".class", tc.old, tc.replacement)
 			wantMatches(t, problemOfRelease(t, s, patch), "differs from the tested builds.*"+tc.want)
 		}
 	})
+}
+
+func TestSparkJava_DriverSaysThatNoShimLinks(t *testing.T) {
+	s := sparkInstalls(t)[0]
+	countInMatrix(t, s.Version)
+	patch := patchSpark(t, s, "org/apache/spark/scheduler/StageInfo.class", "rddInfos", "rddInfoz")
+	driver := startJava(t, s, patch, jvm.AgentOption(agentJar(t)), jvm.Driver, "run", os.DevNull, "job.py")
+	if code := driver.Wait(t); code != 1 {
+		t.Errorf("got exit code %d, want 1", code)
+	}
+	wantMatches(t, diagnose.LastLine(driver.Log(t)), "cannot start a driver with Spark "+s.Version+".*no shim links.*rddInfos")
 }
 
 // Without the plugin, the barrier stage runs only if dynamic allocation is off, as it is on Standalone.
@@ -75,9 +88,11 @@ from pyspark import SparkContext
 sc = SparkContext()
 print("sum:", sc.parallelize([1, 2], 2).barrier().mapPartitions(lambda rows: rows).sum())
 print("conf:", sc._jsc.sc().conf().getClass().getName(), sc.getConf().get("spark.sql.extensions"))
+print("event log:", sc._jsc.sc().eventLogger().isDefined())
 `)
 		patch := patchSpark(t, s, "spark-version-info.properties", "version="+s.Version, "version=9.9.0")
 		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "--driver-class-path", patch, script)
-		wantMatches(t, job.Succeed(t), "WARNING: .* not been tested with Spark 9.9.0", "sum: 3", "conf: org.apache.spark.SparkConf None")
+		wantMatches(t, job.Succeed(t), "WARNING: .* not been tested with Spark 9.9.0", "sum: 3", "conf: org.apache.spark.SparkConf None",
+			"event log: False")
 	})
 }
