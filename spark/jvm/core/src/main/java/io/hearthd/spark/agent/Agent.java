@@ -13,11 +13,13 @@ import java.util.List;
  * The Java agent of drivers and executors. It runs before any of Spark's code. The JVM also appends
  * its jar to the class path, which is how the JVM finds all of Hearth's classes.
  */
-public class Agent {
+public final class Agent {
   /** The feature with which a driver's plugin adapts dynamic allocation. */
   public static final String ALLOCATION = "allocation";
 
   private static volatile List<String> features = Collections.emptyList();
+
+  private Agent() {}
 
   /** Reports whether the options of this JVM's agent name a feature. */
   public static boolean has(String feature) {

@@ -7,9 +7,11 @@ import java.io.File;
  * java.io.tmpdir on first use. If the disk is full at that moment, its class stays unusable, and
  * fails tasks for as long as the JVM runs. LZ4 is not among them, because it falls back to Java.
  */
-class Codecs {
+final class Codecs {
   /** More than either library needs. */
   private static final long LIBRARY_BYTES = 2L << 20;
+
+  private Codecs() {}
 
   static void load() {
     load("com.github.luben.zstd.Zstd");

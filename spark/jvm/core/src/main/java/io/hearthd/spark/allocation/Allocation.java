@@ -6,7 +6,8 @@ import java.util.Timer;
 import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
-import org.apache.spark.api.plugin.*;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.PluginContext;
 
 /**
  * The part of the driver's plugin that makes dynamic allocation safe as a default. Each of its
@@ -24,7 +25,7 @@ import org.apache.spark.api.plugin.*;
  * <p>With or without dynamic allocation, Pauses lets executors finish their tasks before they
  * leave, and Reporter tells the master what a preemption would cost.
  */
-public class Allocation implements DriverPlugin {
+public final class Allocation implements DriverPlugin {
   private static final String DYNAMIC = "spark.dynamicAllocation.enabled";
 
   /** The values that Hearth has chosen: see sizing.Defaults. */
@@ -41,7 +42,8 @@ public class Allocation implements DriverPlugin {
   private Parallelism parallelism;
 
   /** Spark calls this before it creates its schedulers and registers with a master. */
-  public Map init(SparkContext context, PluginContext unused) {
+  @Override
+  public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
     SparkConf conf = context.conf();
     try {
@@ -66,6 +68,7 @@ public class Allocation implements DriverPlugin {
   }
 
   /** Spark calls this last in the constructor of SparkContext, and so before the first job. */
+  @Override
   public void registerMetrics(String app, PluginContext unused) {
     if (reporter == null) {
       return;
@@ -75,19 +78,19 @@ public class Allocation implements DriverPlugin {
       if (parallelism == null) {
         return;
       }
-      ExecutorAllocationManager manager =
-          (ExecutorAllocationManager) context.executorAllocationManager().get();
+      ExecutorAllocationManager manager = context.executorAllocationManager().get();
       context.listenerBus().addToManagementQueue(new StateKeeper(manager.executorMonitor()));
       BarrierGate.install(context, manager, parallelism, timer);
       // Without the pacer, even a tiny job would ask for many executors for its many partitions.
       Pacer.install(context, manager, parallelism, timer);
       parallelism.install();
-      IdleClock.install(context, manager, reporter.pauses, timer);
+      IdleClock.install(context, manager, reporter.pauses(), timer);
     } catch (Throwable e) {
       warn(e);
     }
   }
 
+  @Override
   public void shutdown() {
     timer.cancel();
     if (reporter != null) {
@@ -96,7 +99,7 @@ public class Allocation implements DriverPlugin {
   }
 
   /** Reports a difference in this release that Release has missed. */
-  static void warn(Throwable e) {
+  private static void warn(Throwable e) {
     System.err.println(
         "WARNING: Hearth cannot adapt dynamic allocation to this Spark release, so barrier stages"
             + " may fail and the job may stay on one executor. Upgrade Hearth, or set"

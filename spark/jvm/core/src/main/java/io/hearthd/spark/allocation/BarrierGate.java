@@ -9,28 +9,31 @@ import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.internal.config.ConfigEntry;
+import scala.collection.immutable.Map$;
 
 /**
  * Spark refuses a barrier stage with dynamic allocation, because nothing would request its
  * executors. This class replaces the context's SparkConf, tells that one check that dynamic
  * allocation is off, and requests the executors.
+ *
+ * <p>It is public because PySpark calls the methods of the SparkConf by reflection.
  */
-public class BarrierGate extends SparkConf {
+public final class BarrierGate extends SparkConf {
   private static final String ENABLED = "spark.dynamicAllocation.enabled";
   static final String CHECK = "spark.scheduler.barrier.maxConcurrentTasksCheck.";
-  private static final String[] CHECKER = {".checkBarrierStageWithDynamicAllocation"};
+  private static final String CHECKER = ".checkBarrierStageWithDynamicAllocation";
 
   /** Longer than Spark takes to count the slots after its check. */
   private static final long COUNT_MS = 500L;
 
   /** Adaptive execution submits a stage that writes a shuffle here. Spark counts its slots once. */
-  private static final String[] COUNTS_ONCE = {".handleMapStageSubmitted"};
+  private static final String COUNTS_ONCE = ".handleMapStageSubmitted";
 
   /**
    * Such a stage stops waiting if no executor has arrived for this long, and then fails if it has
    * too few slots. The time must cover a preemption and the start of a JVM on a busy host.
    */
-  private static final long ARRIVAL_MS = 120000L;
+  private static final long ARRIVAL_MS = 120_000L;
 
   private static final long POLL_MS = 100L;
 
@@ -74,17 +77,20 @@ public class BarrierGate extends SparkConf {
   }
 
   /** The check of newer releases reads the property here. */
-  public Object get(ConfigEntry entry) {
+  @Override
+  @SuppressWarnings("unchecked") // ENABLED is a Boolean
+  public <T> T get(ConfigEntry<T> entry) {
     if (!entry.key().equals(ENABLED) || !Reflection.calledBy(CHECKER)) {
       return original.get(entry);
     }
     requestExecutors();
-    return Boolean.FALSE;
+    return (T) Boolean.FALSE;
   }
 
   /** The check of older releases, such as 3.5, reads it from a copy. */
+  @Override
   public SparkConf clone() {
-    SparkConf copy = (SparkConf) original.clone();
+    SparkConf copy = original.clone();
     if (!Reflection.calledBy(CHECKER)) {
       return copy;
     }
@@ -126,7 +132,7 @@ public class BarrierGate extends SparkConf {
   }
 
   /** A task may capture the SparkConf. */
-  Object writeReplace() {
+  private Object writeReplace() {
     return original;
   }
 
@@ -135,15 +141,16 @@ public class BarrierGate extends SparkConf {
    * in a log message. The executors are idle until the last one has started, so dynamic
    * allocation's minimum rises for that long.
    */
-  static class Growth extends TimerTask {
-    final SparkContext context;
-    final ExecutorAllocationManager manager;
+  private static final class Growth extends TimerTask {
+    private final SparkContext context;
+    private final ExecutorAllocationManager manager;
 
     Growth(SparkContext context, ExecutorAllocationManager manager) {
       this.context = context;
       this.manager = manager;
     }
 
+    @Override
     public void run() {
       try {
         synchronized (Growth.class) {
@@ -154,7 +161,7 @@ public class BarrierGate extends SparkConf {
       }
     }
 
-    void adjust() {
+    private void adjust() {
       if (context.dagScheduler().barrierJobIdToNumTasksCheckFailures().isEmpty()) {
         setMinimum(least());
       } else {
@@ -166,20 +173,16 @@ public class BarrierGate extends SparkConf {
       int most = context.conf().getInt("spark.dynamicAllocation.maxExecutors", Integer.MAX_VALUE);
       int total = Math.min(Math.max(executors, least()), most);
       setMinimum(total);
-      context.requestTotalExecutors(total, 0, scala.collection.immutable.Map$.MODULE$.empty());
+      context.requestTotalExecutors(total, 0, Map$.MODULE$.empty());
     }
 
-    int least() {
+    private int least() {
       return context.conf().getInt("spark.dynamicAllocation.minExecutors", 0);
     }
 
-    void setMinimum(int executors) {
+    private void setMinimum(int executors) {
       synchronized (manager) {
-        Reflection.set(
-            manager,
-            ExecutorAllocationManager.class,
-            "minNumExecutors",
-            Integer.valueOf(executors));
+        Reflection.set(manager, ExecutorAllocationManager.class, "minNumExecutors", executors);
       }
     }
   }

@@ -6,7 +6,10 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext;
-import org.apache.spark.scheduler.*;
+import org.apache.spark.scheduler.SparkListener;
+import org.apache.spark.scheduler.SparkListenerStageCompleted;
+import org.apache.spark.scheduler.SparkListenerStageSubmitted;
+import org.apache.spark.scheduler.SparkListenerTaskStart;
 import org.apache.spark.storage.RDDInfo;
 
 /**
@@ -14,17 +17,17 @@ import org.apache.spark.storage.RDDInfo;
  * because Spark does not retry one that computes a job's result. A waiting stage makes no progress
  * with only some of its executors.
  */
-class Barriers extends SparkListener {
+final class Barriers extends SparkListener {
   /** A stage that gets its slots sooner than this is not worth a report. */
   private static final long BRIEF_NANOS = TimeUnit.SECONDS.toNanos(1L);
 
   private final SparkContext context;
 
   /** The IDs of the submitted barrier stages. */
-  private final Set submitted = ConcurrentHashMap.newKeySet();
+  private final Set<Integer> submitted = ConcurrentHashMap.newKeySet();
 
   /** Those whose tasks have started. A stage that waits for slots has nothing to lose. */
-  private final Set running = ConcurrentHashMap.newKeySet();
+  private final Set<Integer> running = ConcurrentHashMap.newKeySet();
 
   // Only the caller of isWaiting uses these. The times are from System.nanoTime.
   private String failedChecks = "";
@@ -35,22 +38,25 @@ class Barriers extends SparkListener {
     this.context = context;
   }
 
+  @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
     RDDInfo last = Shims.sequences().rddInfos(event.stageInfo()).get(0);
     if (last.isBarrier()) { // an RDD inherits it within its stage
-      submitted.add(Integer.valueOf(event.stageInfo().stageId()));
+      submitted.add(event.stageInfo().stageId());
     }
   }
 
+  @Override
   public void onTaskStart(SparkListenerTaskStart event) {
-    Integer stage = Integer.valueOf(event.stageId());
+    int stage = event.stageId();
     if (submitted.contains(stage)) {
       running.add(stage);
     }
   }
 
+  @Override
   public void onStageCompleted(SparkListenerStageCompleted event) {
-    Integer stage = Integer.valueOf(event.stageInfo().stageId());
+    int stage = event.stageInfo().stageId();
     submitted.remove(stage);
     running.remove(stage);
   }
@@ -75,7 +81,7 @@ class Barriers extends SparkListener {
    * the count of an abandoned job behind, so only counts that still grow show a waiting stage.
    */
   private boolean failsSlotCheck(long now) {
-    Map counts = context.dagScheduler().barrierJobIdToNumTasksCheckFailures();
+    Map<?, ?> counts = context.dagScheduler().barrierJobIdToNumTasksCheckFailures();
     String latest = counts.toString();
     if (!latest.equals(failedChecks)) {
       failedChecks = latest;

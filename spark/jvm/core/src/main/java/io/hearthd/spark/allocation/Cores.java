@@ -7,7 +7,9 @@ import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
  * Counts an application's cores. Spark assumes that each executor has spark.executor.cores, but
  * Hearth may meet a request for one executor of 4 cores with executors of 3 cores and 1 core.
  */
-class Cores {
+final class Cores {
+  private Cores() {}
+
   /** Returns the cores of a full-size executor, which is the unit of Spark's requests. */
   static int perExecutor(SparkContext context) {
     return context.conf().getInt("spark.executor.cores", 1);

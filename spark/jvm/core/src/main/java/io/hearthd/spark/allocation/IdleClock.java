@@ -2,7 +2,6 @@ package io.hearthd.spark.allocation;
 
 import io.hearthd.spark.internal.Reflection;
 import java.util.Timer;
-import java.util.TimerTask;
 import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.dynalloc.ExecutorMonitor;
@@ -19,7 +18,7 @@ import org.apache.spark.util.SystemClock;
  * <p>The clock also stops while an executor is leaving. That executor migrates its blocks only
  * after its last task, and Spark could have released its idle replacement by then.
  */
-class IdleClock extends SystemClock {
+final class IdleClock extends SystemClock {
   static final String CLOCK = "org$apache$spark$scheduler$dynalloc$ExecutorMonitor$$clock";
   static final String INITIALIZING = "org$apache$spark$ExecutorAllocationManager$$initializing";
   private static final int DEFAULT_PROFILE = 0;
@@ -41,19 +40,14 @@ class IdleClock extends SystemClock {
 
   static void install(
       SparkContext context, ExecutorAllocationManager manager, Pauses pauses, Timer timer) {
-    final IdleClock clock = new IdleClock(context, manager, pauses);
+    IdleClock clock = new IdleClock(context, manager, pauses);
     clock.tick();
     Reflection.set(manager.executorMonitor(), ExecutorMonitor.class, CLOCK, clock);
-    TimerTask tick =
-        new TimerTask() {
-          public void run() {
-            clock.tick();
-          }
-        };
-    timer.schedule(tick, TICK_MS, TICK_MS);
+    Timers.repeat(timer, TICK_MS, clock::tick);
   }
 
   /** Spark reads it ten times a second. */
+  @Override
   public synchronized long nanoTime() {
     long now = System.nanoTime();
     if (stopped) {
@@ -63,7 +57,7 @@ class IdleClock extends SystemClock {
     return now - stoppedNanos;
   }
 
-  void tick() {
+  private void tick() {
     ExecutorMonitor monitor = manager.executorMonitor();
     int executors = monitor.executorCount();
     int cores = Cores.registered(context);
@@ -78,11 +72,10 @@ class IdleClock extends SystemClock {
   /** Leaves out the initial request, which Spark withdraws only when an executor times out. */
   private int requested() {
     synchronized (manager) {
-      int least = ((Integer) field("minNumExecutors")).intValue();
-      Object target =
-          manager.numExecutorsTargetPerResourceProfileId().apply(Integer.valueOf(DEFAULT_PROFILE));
-      boolean initial = ((Boolean) field(INITIALIZING)).booleanValue();
-      return initial ? least : Math.max(least, ((Integer) target).intValue());
+      int least = (Integer) field("minNumExecutors");
+      Object target = manager.numExecutorsTargetPerResourceProfileId().apply(DEFAULT_PROFILE);
+      boolean initial = (Boolean) field(INITIALIZING);
+      return initial ? least : Math.max(least, (Integer) target);
     }
   }
 

@@ -3,6 +3,7 @@ package io.hearthd.spark.allocation;
 import static io.hearthd.spark.internal.Reflection.requireField;
 import static io.hearthd.spark.internal.Reflection.requireMethods;
 
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
@@ -34,7 +35,7 @@ public final class Internals {
   }
 
   private static void checkFields() throws NoSuchFieldException {
-    Class manager = ExecutorAllocationManager.class;
+    Class<?> manager = ExecutorAllocationManager.class;
     requireField(manager, "minNumExecutors", int.class);
     requireField(manager, "maxNumExecutors", int.class);
     requireField(manager, "sustainedSchedulerBacklogTimeoutS", long.class);
@@ -42,7 +43,7 @@ public final class Internals {
     requireField(ExecutorMonitor.class, IdleClock.CLOCK, Clock.class);
     requireField(SparkContext.class, "_conf", SparkConf.class);
     requireField(CoarseGrainedSchedulerBackend.class, "conf", SparkConf.class);
-    requireField(SparkConf.class, "settings", java.util.concurrent.ConcurrentHashMap.class);
+    requireField(SparkConf.class, "settings", ConcurrentHashMap.class);
   }
 
   private static void checkMethods() {

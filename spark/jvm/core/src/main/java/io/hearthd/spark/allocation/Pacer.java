@@ -2,11 +2,13 @@ package io.hearthd.spark.allocation;
 
 import io.hearthd.spark.internal.Reflection;
 import java.util.Timer;
-import java.util.TimerTask;
 import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
-import org.apache.spark.scheduler.*;
+import org.apache.spark.scheduler.SparkListener;
+import org.apache.spark.scheduler.SparkListenerStageCompleted;
+import org.apache.spark.scheduler.SparkListenerStageSubmitted;
+import org.apache.spark.scheduler.SparkListenerTaskEnd;
 
 /**
  * Requests executors by how long the work takes. Spark only counts the waiting tasks, and doubles
@@ -16,7 +18,7 @@ import org.apache.spark.scheduler.*;
  * <p>The pacer removes the pause between Spark's requests, and instead keeps Spark's maximum at
  * what Workload justifies. Lowering the maximum takes no executor away.
  */
-class Pacer extends SparkListener {
+final class Pacer extends SparkListener {
   private static final String PREFIX = "spark.dynamicAllocation.";
   private static final long TICK_MS = 200L;
 
@@ -49,41 +51,38 @@ class Pacer extends SparkListener {
         || conf.contains(PREFIX + "sustainedSchedulerBacklogTimeout")) {
       return;
     }
-    final Pacer pacer = new Pacer(context, manager, parallelism);
+    Pacer pacer = new Pacer(context, manager, parallelism);
     pacer.tick(); // sets the maximum, without which a timeout of 0 would flood the master
-    pacer.setInManager("sustainedSchedulerBacklogTimeoutS", Long.valueOf(0L));
+    pacer.setInManager("sustainedSchedulerBacklogTimeoutS", 0L);
     context.listenerBus().addToManagementQueue(pacer);
-    TimerTask tick =
-        new TimerTask() {
-          public void run() {
-            pacer.tick();
-          }
-        };
-    timer.schedule(tick, TICK_MS, TICK_MS);
+    Timers.repeat(timer, TICK_MS, pacer::tick);
   }
 
+  @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
     workload.startStage(event.stageInfo().stageId(), event.stageInfo().numTasks(), now());
   }
 
+  @Override
   public void onStageCompleted(SparkListenerStageCompleted event) {
     workload.endStage(event.stageInfo().stageId());
   }
 
+  @Override
   public void onTaskEnd(SparkListenerTaskEnd event) {
     if (event.taskInfo().successful()) {
       workload.finishTask(event.stageId(), event.taskInfo().duration() / 1000.0, now());
     }
   }
 
-  void tick() {
+  private void tick() {
     int executors = Cores.fullExecutors(context);
     if (executors == 0) {
       workload.awaitFirstExecutor(now());
     }
     int wanted = Math.max(workload.executors(now()), executors);
     int most = conf.getInt(PREFIX + "maxExecutors", Integer.MAX_VALUE);
-    setInManager("maxNumExecutors", Integer.valueOf(Math.min(wanted, most)));
+    setInManager("maxNumExecutors", Math.min(wanted, most));
     warnIfCapped();
   }
 
@@ -100,7 +99,7 @@ class Pacer extends SparkListener {
               "WARNING: Hearth: a slow stage has only %1$d tasks, although this job may get %2$d"
                   + " cores. To use them all, pass %2$d partitions to parallelize, range or"
                   + " repartition.",
-              new Object[] {Integer.valueOf(cap), Integer.valueOf(cores)}));
+              cap, cores));
     }
   }
 

@@ -9,7 +9,6 @@ import org.apache.spark.rpc.RpcEndpoint;
 import org.apache.spark.rpc.RpcEnv;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import scala.PartialFunction;
-import scala.runtime.AbstractPartialFunction;
 import scala.runtime.BoxedUnit;
 
 /**
@@ -20,7 +19,7 @@ import scala.runtime.BoxedUnit;
  * partitions that reduceByKey and the like inherit from their input, so a shuffle of 10,000
  * partitions would shrink to a few huge ones.
  */
-public class Parallelism implements RpcEndpoint {
+final class Parallelism implements RpcEndpoint {
   static final String PROPERTY = "spark.default.parallelism";
 
   /**
@@ -62,22 +61,19 @@ public class Parallelism implements RpcEndpoint {
     Reflection.set(context.schedulerBackend(), CoarseGrainedSchedulerBackend.class, "conf", view);
   }
 
+  @Override
   public RpcEnv rpcEnv() {
     return context.env().rpcEnv();
   }
 
-  public PartialFunction receive() {
-    return new AbstractPartialFunction() {
-      public boolean isDefinedAt(Object message) {
-        return message instanceof Integer;
-      }
+  @Override
+  public PartialFunction<Object, BoxedUnit> receive() {
+    return new Receiver<>(Integer.class, this::setAttainableCores);
+  }
 
-      public Object apply(Object message) {
-        attainableCores = ((Integer) message).intValue();
-        counted.countDown();
-        return BoxedUnit.UNIT;
-      }
-    };
+  private void setAttainableCores(int cores) {
+    attainableCores = cores;
+    counted.countDown();
   }
 
   /** Returns the cores that the application may get, within its own limit on executors. */
@@ -85,11 +81,11 @@ public class Parallelism implements RpcEndpoint {
     SparkConf conf = context.conf();
     long executors = conf.getInt("spark.dynamicAllocation.maxExecutors", Integer.MAX_VALUE);
     long limit = executors * Cores.perExecutor(context);
-    return (int) Math.min((long) attainableCores, limit);
+    return (int) Math.min(attainableCores, limit);
   }
 
   /** Returns the default parallelism for the calling thread's purpose. */
-  int partitions() {
+  private int partitions() {
     int cores = cores();
     if (cores <= MAX_BLIND_PARTITIONS || Reflection.calledBy(SIZE_AWARE)) {
       return cores;
@@ -98,7 +94,7 @@ public class Parallelism implements RpcEndpoint {
   }
 
   /** The scheduler backend's view of the properties, in which only one default differs. */
-  public static class BackendConf extends SparkConf {
+  private static final class BackendConf extends SparkConf {
     private final Parallelism parallelism;
 
     BackendConf(Parallelism parallelism, SparkConf original) {
@@ -108,8 +104,9 @@ public class Parallelism implements RpcEndpoint {
     }
 
     /** For PROPERTY, the backend passes the cores of the registered executors as the default. */
+    @Override
     public int getInt(String key, int fallback) {
-      String value = get(key, (String) null);
+      String value = get(key, null);
       if (value != null) {
         return Integer.parseInt(value.trim());
       }

@@ -4,15 +4,20 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
+import java.util.stream.Collectors;
 import org.apache.spark.SparkContext;
 import org.apache.spark.rpc.RpcEndpoint;
 import org.apache.spark.rpc.RpcEnv;
-import org.apache.spark.scheduler.*;
+import org.apache.spark.scheduler.ExecutorDecommissionInfo;
+import org.apache.spark.scheduler.Pool;
+import org.apache.spark.scheduler.Schedulable;
+import org.apache.spark.scheduler.TaskInfo;
+import org.apache.spark.scheduler.TaskSchedulerImpl;
+import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.scheduler.cluster.StandaloneSchedulerBackend;
 import scala.Option;
 import scala.PartialFunction;
 import scala.collection.Iterator;
-import scala.runtime.AbstractPartialFunction;
 import scala.runtime.BoxedUnit;
 
 /**
@@ -27,7 +32,7 @@ import scala.runtime.BoxedUnit;
  * <p>Each message replaces the previous one. It has a line for each executor that is paused or
  * leaving: see gateway.relay.instructions.
  */
-public class Pauses implements RpcEndpoint {
+final class Pauses implements RpcEndpoint {
   /** Spark sends the properties below spark.network to the masters: see model.PausesOption. */
   private static final String MARKER = "spark.network.hearth.pauses";
 
@@ -39,20 +44,20 @@ public class Pauses implements RpcEndpoint {
   private StandaloneSchedulerBackend backend;
 
   /** The latest Instruction for each executor ID. */
-  private Map instructions = new HashMap();
+  private Map<String, Instruction> instructions = new HashMap<>();
 
   /** The executors that this class, and not Spark, has put into executorsPendingLossReason. */
-  private final Set paused = new HashSet();
+  private final Set<String> paused = new HashSet<>();
 
   /** Executors that never get tasks again, even if a new master starts their drain afresh. */
-  private final Set leaving = new HashSet();
+  private final Set<String> leaving = new HashSet<>();
 
-  private final Set decommissioned = new HashSet();
+  private final Set<String> decommissioned = new HashSet<>();
 
   /** The paused or leaving executors whose results have all arrived. */
-  private final Set idle = new HashSet();
+  private final Set<String> idle = new HashSet<>();
 
-  static class Instruction {
+  private static final class Instruction {
     final String action;
     final boolean leaderSeesIdle;
     final String reason;
@@ -78,25 +83,18 @@ public class Pauses implements RpcEndpoint {
     enforce();
   }
 
+  @Override
   public RpcEnv rpcEnv() {
     return context.env().rpcEnv();
   }
 
-  public PartialFunction receive() {
-    return new AbstractPartialFunction() {
-      public boolean isDefinedAt(Object message) {
-        return message instanceof String;
-      }
-
-      public Object apply(Object message) {
-        instruct((String) message);
-        return BoxedUnit.UNIT;
-      }
-    };
+  @Override
+  public PartialFunction<Object, BoxedUnit> receive() {
+    return new Receiver<>(String.class, this::instruct);
   }
 
-  synchronized void instruct(String message) {
-    instructions = new HashMap();
+  private synchronized void instruct(String message) {
+    instructions = new HashMap<>();
     for (String line : message.split("\n")) {
       if (!line.isEmpty()) {
         String[] fields = line.split(" ", 4);
@@ -108,7 +106,7 @@ public class Pauses implements RpcEndpoint {
 
   /** Carries out the instructions. Call it regularly, because tasks end and executors register. */
   synchronized void enforce() {
-    Set ids = new HashSet(instructions.keySet());
+    Set<String> ids = new HashSet<>(instructions.keySet());
     ids.addAll(paused);
     ids.addAll(leaving);
     if (backend == null || ids.isEmpty()) {
@@ -117,8 +115,8 @@ public class Pauses implements RpcEndpoint {
     // Spark takes both locks in this order to make offers, so no task starts in between.
     synchronized (scheduler) {
       synchronized (backend) {
-        for (Object id : ids) {
-          enforce((String) id, (Instruction) instructions.get(id));
+        for (String id : ids) {
+          enforce(id, instructions.get(id));
         }
       }
     }
@@ -184,18 +182,18 @@ public class Pauses implements RpcEndpoint {
   }
 
   /** An executor is no longer busy while the driver fetches a large result from its blocks. */
-  private static boolean awaitsResult(Object node, String id) {
+  private static boolean awaitsResult(Schedulable node, String id) {
     if (node instanceof Pool) {
-      for (Object child : ((Pool) node).schedulableQueue()) {
+      for (Schedulable child : ((Pool) node).schedulableQueue()) {
         if (awaitsResult(child, id)) {
           return true;
         }
       }
       return false;
     }
-    Iterator tasks = ((TaskSetManager) node).taskInfos().valuesIterator();
+    Iterator<TaskInfo> tasks = ((TaskSetManager) node).taskInfos().valuesIterator();
     while (tasks.hasNext()) {
-      TaskInfo task = (TaskInfo) tasks.next();
+      TaskInfo task = tasks.next();
       if (!task.finished() && task.executorId().equals(id)) {
         return true;
       }
@@ -209,18 +207,14 @@ public class Pauses implements RpcEndpoint {
   }
 
   /** Returns the IDs of the executors that get no tasks, and whose results have all arrived. */
-  synchronized Set idle() {
-    return new HashSet(idle);
+  synchronized Set<String> idle() {
+    return new HashSet<>(idle);
   }
 
   /** Returns the IDs of the executors about whose idleness the leader is wrong. */
-  synchronized Set misjudged() {
-    Set ids = new HashSet();
-    for (Object id : instructions.keySet()) {
-      if (((Instruction) instructions.get(id)).leaderSeesIdle != idle.contains(id)) {
-        ids.add(id);
-      }
-    }
-    return ids;
+  synchronized Set<String> misjudged() {
+    return instructions.keySet().stream()
+        .filter(id -> instructions.get(id).leaderSeesIdle != idle.contains(id))
+        .collect(Collectors.toSet());
   }
 }

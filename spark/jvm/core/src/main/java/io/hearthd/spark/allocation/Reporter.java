@@ -6,13 +6,12 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.Timer;
-import java.util.TimerTask;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import scala.collection.immutable.$colon$colon;
 import scala.collection.immutable.List;
-import scala.collection.immutable.Nil$;
+import scala.collection.immutable.List$;
 import scala.concurrent.Future;
 import scala.util.Try;
 
@@ -24,7 +23,7 @@ import scala.util.Try;
  * is a write to the Raft log, so it has only the changes. They are repeated until a master has
  * committed them.
  */
-class Reporter extends TimerTask {
+final class Reporter {
   private static final String PREFIX = "hearth-report";
   private static final long TICK_MS = 500L;
 
@@ -38,7 +37,7 @@ class Reporter extends TimerTask {
   private static final String BARRIER = "barrier";
 
   private final SparkContext context;
-  final Pauses pauses;
+  private final Pauses pauses;
   private final Barriers barriers;
   private final Keeps keeps;
   private final Method kill =
@@ -48,11 +47,11 @@ class Reporter extends TimerTask {
   private final Timer timer = new Timer("HearthReporter", true);
 
   /** The value that the leader has for each subject, or null if a failure has left that open. */
-  private final Map committed = new HashMap();
+  private final Map<String, String> committed = new HashMap<>();
 
   // The request in flight and its response, or null.
-  private Map request;
-  private Future response;
+  private Map<String, String> request;
+  private Future<?> response;
 
   private long lastResponse = System.nanoTime();
   private boolean warned;
@@ -68,7 +67,7 @@ class Reporter extends TimerTask {
   }
 
   void start() {
-    timer.schedule(this, TICK_MS, TICK_MS);
+    Timers.repeat(timer, TICK_MS, this::tick);
     pauses.install();
   }
 
@@ -76,10 +75,14 @@ class Reporter extends TimerTask {
     timer.cancel();
   }
 
-  public void run() {
+  Pauses pauses() {
+    return pauses;
+  }
+
+  private void tick() {
     try {
       pauses.enforce();
-      Map values = poll();
+      Map<String, String> values = poll();
       if (response != null && response.isCompleted()) {
         recordResponse();
       }
@@ -95,33 +98,31 @@ class Reporter extends TimerTask {
   }
 
   /** Returns the current value of each subject. */
-  private Map poll() throws ReflectiveOperationException {
-    Set idle = pauses.idle();
-    Map kept = keeps.poll();
-    for (Object id : idle) {
+  private Map<String, String> poll() throws ReflectiveOperationException {
+    Set<String> idle = pauses.idle();
+    Map<String, String> kept = keeps.poll();
+    for (String id : idle) {
       kept.putIfAbsent(id, ""); // it has not registered
     }
-    Map values = new HashMap();
-    for (Object id : kept.keySet()) {
-      values.put(id, idle.contains(id) + " " + kept.get(id));
-    }
+    Map<String, String> values = new HashMap<>();
+    kept.forEach((id, value) -> values.put(id, idle.contains(id) + " " + value));
     values.put(BARRIER, barriers.isRunning() + " " + barriers.isWaiting());
     return values;
   }
 
-  private Map changes(Map values) {
+  private Map<String, String> changes(Map<String, String> values) {
     committed.keySet().retainAll(values.keySet());
     // The leader forgets that an executor is idle when it ends the pause. If it pauses the executor
     // again immediately, the driver may see no change.
     if (System.nanoTime() - lastResponse > REPEAT_NANOS) {
-      for (Object id : pauses.misjudged()) {
+      for (String id : pauses.misjudged()) {
         committed.put(id, null);
       }
     }
-    Map changes = new HashMap();
-    for (Object subject : values.keySet()) {
-      Object initial = subject.equals(BARRIER) ? "false false" : "false ";
-      Object value = values.get(subject);
+    Map<String, String> changes = new HashMap<>();
+    for (String subject : values.keySet()) {
+      String initial = subject.equals(BARRIER) ? "false false" : "false ";
+      String value = values.get(subject);
       if (!value.equals(committed.getOrDefault(subject, initial)) && changes.size() < MAX_CHANGES) {
         changes.put(subject, value);
       }
@@ -129,24 +130,22 @@ class Reporter extends TimerTask {
     return changes;
   }
 
-  private void send(Map changes) throws ReflectiveOperationException {
+  private void send(Map<String, String> changes) throws ReflectiveOperationException {
     if (changes.isEmpty()) {
       return;
     }
-    List ids = Nil$.MODULE$;
-    for (Object subject : changes.keySet()) {
-      ids = new $colon$colon(PREFIX + " " + subject + " " + changes.get(subject), ids);
+    List<String> ids = List$.MODULE$.empty();
+    for (String subject : changes.keySet()) {
+      ids = new $colon$colon<>(PREFIX + " " + subject + " " + changes.get(subject), ids);
     }
-    response = (Future) kill.invoke(context.schedulerBackend(), new Object[] {ids});
+    response = (Future<?>) kill.invoke(context.schedulerBackend(), ids);
     request = changes;
   }
 
   private void recordResponse() {
-    Try result = (Try) response.value().get();
+    Try<?> result = response.value().get();
     boolean succeeded = result.isSuccess() && Boolean.TRUE.equals(result.get());
-    for (Object subject : request.keySet()) {
-      committed.put(subject, succeeded ? request.get(subject) : null);
-    }
+    request.forEach((subject, value) -> committed.put(subject, succeeded ? value : null));
     request = null;
     response = null;
     lastResponse = System.nanoTime();

@@ -1,12 +1,19 @@
 package io.hearthd.spark.allocation;
 
-import io.hearthd.spark.internal.Reflection;
 import io.hearthd.spark.shim.Shims;
-import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
-import org.apache.spark.scheduler.*;
+import org.apache.spark.scheduler.SparkListener;
+import org.apache.spark.scheduler.SparkListenerBlockUpdated;
+import org.apache.spark.scheduler.SparkListenerEvent;
+import org.apache.spark.scheduler.SparkListenerStageCompleted;
+import org.apache.spark.scheduler.SparkListenerStageSubmitted;
+import org.apache.spark.scheduler.SparkListenerTaskEnd;
+import org.apache.spark.scheduler.SparkListenerUnpersistRDD;
+import org.apache.spark.scheduler.StageInfo;
+import org.apache.spark.scheduler.TaskInfo;
 import org.apache.spark.scheduler.dynalloc.ExecutorMonitor;
+import org.apache.spark.sql.streaming.StreamingQueryListener.QueryTerminatedEvent;
 import org.apache.spark.storage.BlockManagerId;
 import org.apache.spark.storage.BlockManagerId$;
 import org.apache.spark.storage.BlockUpdatedInfo;
@@ -22,33 +29,35 @@ import scala.Option;
  *
  * <p>It shares the thread of Spark's management queue with the monitor.
  */
-class StateKeeper extends SparkListener {
-  final ExecutorMonitor monitor;
+final class StateKeeper extends SparkListener {
+  private final ExecutorMonitor monitor;
 
   /** The query ID of each running stateful stage. */
-  final Map queryOfStage = new HashMap();
+  private final Map<Integer, String> queryOfStage = new HashMap<>();
 
   /** The latest completed stateful stage of each query. */
-  final Map stageOfQuery = new HashMap();
+  private final Map<String, Integer> stageOfQuery = new HashMap<>();
 
   StateKeeper(ExecutorMonitor monitor) {
     this.monitor = monitor;
   }
 
+  @Override
   public void onStageSubmitted(SparkListenerStageSubmitted event) {
     String query =
         event.properties() == null ? null : event.properties().getProperty("sql.streaming.queryId");
     if (query != null && isStateful(event.stageInfo())) {
-      queryOfStage.put(Integer.valueOf(event.stageInfo().stageId()), query);
+      queryOfStage.put(event.stageInfo().stageId(), query);
     }
   }
 
-  static boolean isStateful(StageInfo stage) {
+  private static boolean isStateful(StageInfo stage) {
     return Shims.sequences().rddInfos(stage).toString().contains("StateStore");
   }
 
+  @Override
   public void onTaskEnd(SparkListenerTaskEnd event) {
-    if (!queryOfStage.containsKey(Integer.valueOf(event.stageId()))) {
+    if (!queryOfStage.containsKey(event.stageId())) {
       return;
     }
     TaskInfo task = event.taskInfo();
@@ -68,36 +77,38 @@ class StateKeeper extends SparkListener {
     return new SparkListenerUnpersistRDD(rddOf(stage));
   }
 
+  @Override
   public void onStageCompleted(SparkListenerStageCompleted event) {
-    Integer stage = Integer.valueOf(event.stageInfo().stageId());
-    Object query = queryOfStage.remove(stage);
+    Integer stage = event.stageInfo().stageId();
+    String query = queryOfStage.remove(stage);
     if (query == null) {
       return;
     }
-    Object previous = stageOfQuery.put(query, stage);
+    Integer previous = stageOfQuery.put(query, stage);
     if (!stage.equals(previous)) { // a retried stage completes twice
       release(previous);
     }
   }
 
+  @Override
   public void onOtherEvent(SparkListenerEvent event) {
-    Object any = event; // Spark SQL may not be on the class path
-    if (!any.getClass().getName().endsWith("StreamingQueryListener$QueryTerminatedEvent")) {
+    // Unlike instanceof, a name loads no class of Spark SQL.
+    if (!event.getClass().getName().endsWith("StreamingQueryListener$QueryTerminatedEvent")) {
       return;
     }
-    String query = String.valueOf(Reflection.call(any, "id"));
+    String query = String.valueOf(((QueryTerminatedEvent) event).id());
     release(stageOfQuery.remove(query));
-    queryOfStage.values().removeAll(Collections.singleton(query));
+    queryOfStage.values().removeIf(query::equals);
   }
 
-  void release(Object stage) {
+  private void release(Integer stage) {
     if (stage != null) {
-      monitor.onUnpersistRDD(released(((Integer) stage).intValue()));
+      monitor.onUnpersistRDD(released(stage));
     }
   }
 
   /** Returns an ID that no real RDD has. */
-  static int rddOf(int stage) {
+  private static int rddOf(int stage) {
     return -1 - stage;
   }
 }

@@ -10,7 +10,7 @@ import java.util.Map;
  *
  * <p>All times are in seconds, from a monotonic clock. It is safe for concurrent use.
  */
-public class Workload {
+final class Workload {
   /** About how long an executor takes to start, and how long its first tasks take to warm up. */
   private static final double PAYOFF_SECONDS = 5;
 
@@ -21,61 +21,55 @@ public class Workload {
   private final int slots;
 
   /** The running stages, by ID. */
-  private final Map stages = new HashMap();
+  private final Map<Integer, Stage> stages = new HashMap<>();
 
   /** The duration of the tasks that ended lately. It lets a job of many short stages grow too. */
   private double recentSeconds;
 
   private double recentAsOf;
 
-  public Workload(int slots) {
+  Workload(int slots) {
     this.slots = slots;
   }
 
-  public synchronized void startStage(int id, int tasks, double now) {
-    stages.put(Integer.valueOf(id), new Stage(tasks, now));
+  synchronized void startStage(int id, int tasks, double now) {
+    stages.put(id, new Stage(tasks, now));
   }
 
-  public synchronized void endStage(int id) {
-    stages.remove(Integer.valueOf(id));
+  synchronized void endStage(int id) {
+    stages.remove(id);
   }
 
-  public synchronized void finishTask(int stageId, double seconds, double now) {
+  synchronized void finishTask(int stageId, double seconds, double now) {
     forget(now);
     recentSeconds += seconds;
-    Stage stage = (Stage) stages.get(Integer.valueOf(stageId));
+    Stage stage = stages.get(stageId);
     if (stage != null) {
       stage.finishTask(seconds, slots, now);
     }
   }
 
   /** Call it regularly while there is no executor, because that wait says nothing about tasks. */
-  public synchronized void awaitFirstExecutor(double now) {
-    for (Object stage : stages.values()) {
-      ((Stage) stage).lastProgress = now;
+  synchronized void awaitFirstExecutor(double now) {
+    for (Stage stage : stages.values()) {
+      stage.lastProgress = now;
     }
   }
 
   /** Returns at least 1. */
-  public synchronized int executors(double now) {
+  synchronized int executors(double now) {
     forget(now);
     double seconds = recentSeconds;
-    for (Object value : stages.values()) {
-      Stage stage = (Stage) value;
+    for (Stage stage : stages.values()) {
       seconds += Math.max(stage.tasks - stage.finished, 0) * stage.taskSeconds(now);
     }
     return Math.max((int) (seconds / (slots * PAYOFF_SECONDS)), 1);
   }
 
   /** Reports whether a stage of exactly that many tasks would gain from being split further. */
-  public synchronized boolean hasSlowStage(int tasks, double now) {
-    for (Object value : stages.values()) {
-      Stage stage = (Stage) value;
-      if (stage.tasks == tasks && stage.taskSeconds(now) >= 2 * PAYOFF_SECONDS) {
-        return true;
-      }
-    }
-    return false;
+  synchronized boolean hasSlowStage(int tasks, double now) {
+    return stages.values().stream()
+        .anyMatch(stage -> stage.tasks == tasks && stage.taskSeconds(now) >= 2 * PAYOFF_SECONDS);
   }
 
   private void forget(double now) {
@@ -84,7 +78,7 @@ public class Workload {
   }
 
   /** What a running stage has shown about the duration of its tasks. */
-  static class Stage {
+  private static final class Stage {
     final int tasks;
     int finished;
 

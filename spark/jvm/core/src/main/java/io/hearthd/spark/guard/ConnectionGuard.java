@@ -22,7 +22,7 @@ import org.apache.spark.network.util.TransportConf;
  * anyone. On outbound connections, Spark serves every request, so whoever listens on a stopped
  * master's port could send one.
  */
-public class ConnectionGuard extends ChannelInboundHandlerAdapter {
+public final class ConnectionGuard extends ChannelInboundHandlerAdapter {
   /** Spark's side of the handshake on an inbound connection, or null on an outbound one. */
   private final AbstractAuthRpcHandler server;
 
@@ -55,7 +55,8 @@ public class ConnectionGuard extends ChannelInboundHandlerAdapter {
     }
   }
 
-  private static boolean authenticates(TransportChannelHandler transport) throws Exception {
+  private static boolean authenticates(TransportChannelHandler transport)
+      throws ReflectiveOperationException {
     Field field = TransportChannelHandler.class.getDeclaredField("transportContext");
     field.setAccessible(true);
     TransportConf conf = ((TransportContext) field.get(transport)).getConf();
@@ -69,7 +70,7 @@ public class ConnectionGuard extends ChannelInboundHandlerAdapter {
     return Boolean.parseBoolean(setting.trim());
   }
 
-  boolean isAuthenticated() {
+  private boolean isAuthenticated() {
     if (server != null) {
       return server.isAuthenticated();
     }
@@ -78,12 +79,13 @@ public class ConnectionGuard extends ChannelInboundHandlerAdapter {
 
   private boolean isHandshake(Object message) {
     if (server != null) {
-      return message
-          instanceof RpcRequest; // until authentication, Spark passes each to the handshake
+      // Until authentication, Spark passes each RPC to the handshake.
+      return message instanceof RpcRequest;
     }
     return !(message instanceof RequestMessage);
   }
 
+  @Override
   public void channelRead(ChannelHandlerContext ctx, Object message) {
     if (isAuthenticated() || isHandshake(message)) {
       ctx.fireChannelRead(message);
@@ -96,17 +98,18 @@ public class ConnectionGuard extends ChannelInboundHandlerAdapter {
   }
 
   /** Spark buffers a frame of up to 2 GiB before ConnectionGuard sees it. */
-  static class ByteLimit extends ChannelInboundHandlerAdapter {
+  private static final class ByteLimit extends ChannelInboundHandlerAdapter {
     /** Far more than Spark's handshake and that of TLS need. */
-    static final long MAX_UNAUTHENTICATED_BYTES = 256L << 10;
+    private static final long MAX_UNAUTHENTICATED_BYTES = 256L << 10;
 
-    final ConnectionGuard guard;
-    long received;
+    private final ConnectionGuard guard;
+    private long received;
 
     ByteLimit(ConnectionGuard guard) {
       this.guard = guard;
     }
 
+    @Override
     public void channelRead(ChannelHandlerContext ctx, Object bytes) {
       if (!guard.isAuthenticated()) {
         received += ((ByteBuf) bytes).readableBytes();

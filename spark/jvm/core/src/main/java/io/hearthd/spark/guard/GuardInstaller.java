@@ -19,27 +19,27 @@ import org.apache.xbean.asm9.Opcodes;
  *   <li>TransportContext.createServer starts with StreamingShuffle.checkServer(this).
  * </ul>
  */
-public class GuardInstaller implements ClassFileTransformer {
-  static final String HANDLER = "org/apache/spark/network/server/TransportRequestHandler";
-  static final String CONTEXT = "org/apache/spark/network/TransportContext";
-  static final String CHANNEL = "Lio/netty/channel/Channel;";
-  static final String RPC_HANDLER = "Lorg/apache/spark/network/server/RpcHandler;";
+public final class GuardInstaller implements ClassFileTransformer {
+  private static final String HANDLER = "org/apache/spark/network/server/TransportRequestHandler";
+  private static final String CONTEXT = "org/apache/spark/network/TransportContext";
+  private static final String CHANNEL = "Lio/netty/channel/Channel;";
+  private static final String RPC_HANDLER = "Lorg/apache/spark/network/server/RpcHandler;";
 
   /** The class and the name of the methods to change. */
-  final String target;
+  private final String target;
 
-  final String method;
+  private final String method;
 
-  boolean installed;
+  private boolean installed;
 
-  GuardInstaller(String target, String method) {
+  private GuardInstaller(String target, String method) {
     this.target = target;
     this.method = method;
   }
 
   /** Throws unless this release has everything that the guard relies on. */
-  public static void install(Instrumentation jvm) throws Exception {
-    Class handler = new GuardInstaller(HANDLER, "channelActive").loadChanged(jvm);
+  public static void install(Instrumentation jvm) throws ReflectiveOperationException {
+    Class<?> handler = new GuardInstaller(HANDLER, "channelActive").loadChanged(jvm);
     new GuardInstaller(CONTEXT, "createServer").loadChanged(jvm);
     requireField(handler, "channel", CHANNEL);
     requireField(handler, "rpcHandler", RPC_HANDLER);
@@ -48,12 +48,12 @@ public class GuardInstaller implements ClassFileTransformer {
         "transportContext",
         "L" + CONTEXT + ";");
     load("org/apache/spark/network/crypto/AuthRpcHandler").asSubclass(AbstractAuthRpcHandler.class);
-    AbstractAuthRpcHandler.class.getMethod("isAuthenticated", new Class[0]);
+    AbstractAuthRpcHandler.class.getMethod("isAuthenticated");
   }
 
-  Class loadChanged(Instrumentation jvm) throws ClassNotFoundException {
+  private Class<?> loadChanged(Instrumentation jvm) throws ClassNotFoundException {
     jvm.addTransformer(this);
-    Class changed = load(target);
+    Class<?> changed = load(target);
     jvm.removeTransformer(this); // it would slow down the loading of shared classes
     if (!installed) {
       throw new IllegalStateException("cannot change " + changed.getName() + "." + method);
@@ -62,11 +62,11 @@ public class GuardInstaller implements ClassFileTransformer {
   }
 
   /** Does not initialize the class, which would start Spark's logging too early. */
-  public static Class load(String name) throws ClassNotFoundException {
+  public static Class<?> load(String name) throws ClassNotFoundException {
     return Class.forName(name.replace('/', '.'), false, ClassLoader.getSystemClassLoader());
   }
 
-  private static void requireField(Class owner, String name, String descriptor)
+  private static void requireField(Class<?> owner, String name, String descriptor)
       throws NoSuchFieldException {
     String type = owner.getDeclaredField(name).getType().getName();
     if (!descriptor.equals("L" + type.replace('.', '/') + ";")) {
@@ -74,8 +74,9 @@ public class GuardInstaller implements ClassFileTransformer {
     }
   }
 
+  @Override
   public byte[] transform(
-      ClassLoader loader, String name, Class old, ProtectionDomain domain, byte[] code) {
+      ClassLoader loader, String name, Class<?> old, ProtectionDomain domain, byte[] code) {
     if (!target.equals(name)) {
       return null;
     }
@@ -89,9 +90,9 @@ public class GuardInstaller implements ClassFileTransformer {
     return changed;
   }
 
-  static class Finder extends ClassVisitor {
-    final String target;
-    final String method;
+  private static final class Finder extends ClassVisitor {
+    private final String target;
+    private final String method;
     boolean found;
 
     Finder(ClassVisitor next, String target, String method) {
@@ -100,6 +101,7 @@ public class GuardInstaller implements ClassFileTransformer {
       this.method = method;
     }
 
+    @Override
     public MethodVisitor visitMethod(
         int access, String name, String descriptor, String signature, String[] exceptions) {
       MethodVisitor next = super.visitMethod(access, name, descriptor, signature, exceptions);
@@ -114,11 +116,12 @@ public class GuardInstaller implements ClassFileTransformer {
     }
   }
 
-  static class AttachGuard extends MethodVisitor {
+  private static final class AttachGuard extends MethodVisitor {
     AttachGuard(MethodVisitor next) {
       super(Opcodes.ASM9, next);
     }
 
+    @Override
     public void visitCode() {
       super.visitCode();
       visitVarInsn(Opcodes.ALOAD, 0);
@@ -134,11 +137,12 @@ public class GuardInstaller implements ClassFileTransformer {
     }
   }
 
-  static class CheckServer extends MethodVisitor {
+  private static final class CheckServer extends MethodVisitor {
     CheckServer(MethodVisitor next) {
       super(Opcodes.ASM9, next);
     }
 
+    @Override
     public void visitCode() {
       super.visitCode();
       visitVarInsn(Opcodes.ALOAD, 0);

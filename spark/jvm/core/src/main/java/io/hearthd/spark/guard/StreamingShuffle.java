@@ -1,5 +1,6 @@
 package io.hearthd.spark.guard;
 
+import org.apache.spark.TaskContext;
 import org.apache.spark.network.TransportContext;
 import org.apache.spark.network.util.TransportConf;
 
@@ -8,12 +9,14 @@ import org.apache.spark.network.util.TransportConf;
  * risk. Spark makes no handshake on that port, even with spark.authenticate, so ConnectionGuard
  * cannot tell the reader of the shuffle from a stranger.
  */
-public class StreamingShuffle {
+public final class StreamingShuffle {
   /** See jvm.StreamingShuffleProperty. */
   private static final String OPT_IN = "spark.hearth.allowUnauthenticatedStreamingShuffle";
 
+  private StreamingShuffle() {}
+
   /** Spark calls this before it opens any port of its transport: see GuardInstaller. */
-  public static void checkServer(TransportContext context) throws Exception {
+  public static void checkServer(TransportContext context) {
     TransportConf conf = context.getConf();
     if (!uses(conf) || !ConnectionGuard.isTrue(conf.get("spark.authenticate", "false"))) {
       return;
@@ -37,17 +40,10 @@ public class StreamingShuffle {
 
   /**
    * Returns a property of the running task, or null. Spark SQL copies the session's settings to
-   * these, and a user of Spark Connect can change no others. TaskContext is a Scala class.
+   * these, and a user of Spark Connect can change no others.
    */
-  private static String taskProperty(String name) throws Exception {
-    Class tasks = Class.forName("org.apache.spark.TaskContext");
-    Object task = tasks.getMethod("get", new Class[0]).invoke(null, new Object[0]);
-    if (task == null) {
-      return null;
-    }
-    return (String)
-        tasks
-            .getMethod("getLocalProperty", new Class[] {String.class})
-            .invoke(task, new Object[] {name});
+  private static String taskProperty(String name) {
+    TaskContext task = TaskContext.get();
+    return task == null ? null : task.getLocalProperty(name);
   }
 }

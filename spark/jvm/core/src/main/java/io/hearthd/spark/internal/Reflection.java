@@ -5,14 +5,17 @@ import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.spark.SparkConf;
+import scala.collection.Iterator;
 
 /**
  * Reaches the parts of Spark that have no API. Each method throws an IllegalStateException in a
  * release that lacks the member, so add each new use to the checks in Release.
  */
-public class Reflection {
+public final class Reflection {
+  private Reflection() {}
+
   /** Reads a private field. */
-  public static Object get(Object object, Class owner, String name) {
+  public static Object get(Object object, Class<?> owner, String name) {
     try {
       return field(owner, name).get(object);
     } catch (ReflectiveOperationException e) {
@@ -21,7 +24,7 @@ public class Reflection {
   }
 
   /** Sets a private field, even a final one. */
-  public static void set(Object object, Class owner, String name, Object value) {
+  public static void set(Object object, Class<?> owner, String name, Object value) {
     try {
       field(owner, name).set(object, value);
     } catch (ReflectiveOperationException e) {
@@ -37,7 +40,7 @@ public class Reflection {
   /** Calls a method without arguments, such as one whose result type differs between releases. */
   public static Object call(Object object, String method) {
     try {
-      return object.getClass().getMethod(method, new Class[0]).invoke(object, new Object[0]);
+      return object.getClass().getMethod(method).invoke(object);
     } catch (ReflectiveOperationException e) {
       throw new IllegalStateException(e);
     }
@@ -48,7 +51,7 @@ public class Reflection {
    */
   public static List<Object> listOf(Object collection) {
     List<Object> list = new ArrayList<>();
-    scala.collection.Iterator<?> each = (scala.collection.Iterator<?>) call(collection, "iterator");
+    Iterator<?> each = (Iterator<?>) call(collection, "iterator");
     while (each.hasNext()) {
       list.add(each.next());
     }
@@ -71,7 +74,7 @@ public class Reflection {
   }
 
   /** Finds a method by its name alone, because parameter types differ between releases. */
-  public static Method method(Class owner, String name) {
+  public static Method method(Class<?> owner, String name) {
     for (Method method : owner.getDeclaredMethods()) {
       if (method.getName().equals(name)) {
         return method;
@@ -81,7 +84,7 @@ public class Reflection {
   }
 
   /** Reports whether the "class.method" of a caller on this thread contains one of the texts. */
-  public static boolean calledBy(String[] texts) {
+  public static boolean calledBy(String... texts) {
     for (StackTraceElement frame : new Throwable().getStackTrace()) {
       String caller = frame.getClassName() + "." + frame.getMethodName();
       for (String text : texts) {
@@ -93,7 +96,7 @@ public class Reflection {
     return false;
   }
 
-  private static Field field(Class owner, String name) throws NoSuchFieldException {
+  private static Field field(Class<?> owner, String name) throws NoSuchFieldException {
     Field field = owner.getDeclaredField(name);
     field.setAccessible(true);
     return field;

@@ -1,6 +1,7 @@
 package org.apache.spark.ui;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.util.Base64;
 import java.util.regex.Matcher;
@@ -20,7 +21,7 @@ import javax.servlet.http.HttpServletResponse;
  * Admits to the UI of Spark 3 only the tokens of guard.UIToken. It has the name and the parameter
  * of the filter in Spark 4, so that one properties file serves both.
  */
-public class JWSFilter implements Filter {
+public final class JWSFilter implements Filter {
   /** The groups are the signed part, the claims and the signature. */
   private static final Pattern BEARER = Pattern.compile("Bearer ([\\w-]+\\.([\\w-]+))\\.([\\w-]+)");
 
@@ -28,19 +29,23 @@ public class JWSFilter implements Filter {
 
   private SecretKeySpec key;
 
+  @Override
   public void init(FilterConfig config) {
     key = new SecretKeySpec(decode(config.getInitParameter("secretKey")), "HmacSHA256");
   }
 
+  @Override
   public void destroy() {}
 
+  @Override
   public void doFilter(ServletRequest request, ServletResponse response, FilterChain chain)
       throws IOException, ServletException {
     if (isValid(((HttpServletRequest) request).getHeader("Authorization"))) {
       chain.doFilter(request, response);
     } else {
       ((HttpServletResponse) response)
-          .sendError(403, "Open this UI from the web UI of a Hearth master.");
+          .sendError(
+              HttpServletResponse.SC_FORBIDDEN, "Open this UI from the web UI of a Hearth master.");
     }
   }
 
@@ -53,10 +58,10 @@ public class JWSFilter implements Filter {
       Mac mac = Mac.getInstance(key.getAlgorithm());
       mac.init(key);
       if (!MessageDigest.isEqual(
-          mac.doFinal(token.group(1).getBytes("UTF-8")), decode(token.group(3)))) {
+          mac.doFinal(token.group(1).getBytes(StandardCharsets.UTF_8)), decode(token.group(3)))) {
         return false;
       }
-      Matcher claims = CLAIMS.matcher(new String(decode(token.group(2)), "UTF-8"));
+      Matcher claims = CLAIMS.matcher(new String(decode(token.group(2)), StandardCharsets.UTF_8));
       return claims.matches()
           && System.currentTimeMillis() / 1000L < Long.parseLong(claims.group(1));
     } catch (Exception malformed) {

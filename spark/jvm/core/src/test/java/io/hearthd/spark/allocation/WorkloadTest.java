@@ -1,16 +1,16 @@
-/** Checks HearthWorkload in virtual time, for executors of four cores. */
-public class Pacing {
-  private final HearthWorkload workload = new HearthWorkload(4);
+package io.hearthd.spark.allocation;
+
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import org.junit.jupiter.api.Test;
+
+/** Checks Workload in virtual time, for executors of four cores. */
+class WorkloadTest {
+  private final Workload workload = new Workload(4);
   private double now = 1000;
 
-  public static void main(String[] args) {
-    new Pacing().tinyStageStaysOnOneExecutor();
-    new Pacing().slowStageGetsASlotForEachTask();
-    new Pacing().longStageGrowsAfterItsFirstTasks();
-    new Pacing().shortStagesAddUpAndAreForgotten();
-    new Pacing().waitingForTheFirstExecutorIsNoWork();
-  }
-
+  @Test
   void tinyStageStaysOnOneExecutor() {
     workload.startStage(0, 96, now);
     runWave(0, 4.0); // starts Python
@@ -20,6 +20,7 @@ public class Pacing {
     }
   }
 
+  @Test
   void slowStageGetsASlotForEachTask() {
     workload.startStage(0, 96, now);
     now += 4.9;
@@ -27,11 +28,11 @@ public class Pacing {
     now += 0.2;
     want("a slow stage", 24, 24);
     now += 5;
-    if (!workload.hasSlowStage(96, now) || workload.hasSlowStage(95, now)) {
-      throw new AssertionError("want only the stage of 96 tasks to be slow");
-    }
+    assertTrue(workload.hasSlowStage(96, now));
+    assertFalse(workload.hasSlowStage(95, now));
   }
 
+  @Test
   void longStageGrowsAfterItsFirstTasks() {
     workload.startStage(0, 10000, now);
     runWave(0, 1.0);
@@ -39,6 +40,7 @@ public class Pacing {
     want("10,000 tasks of 0.5 s", 240, 250);
   }
 
+  @Test
   void shortStagesAddUpAndAreForgotten() {
     for (int stage = 0; stage < 15; stage++) {
       workload.startStage(stage, 16, now);
@@ -52,6 +54,7 @@ public class Pacing {
     want("after five idle minutes", 1, 1);
   }
 
+  @Test
   void waitingForTheFirstExecutorIsNoWork() {
     workload.startStage(0, 96, now);
     now += 60;
@@ -60,17 +63,17 @@ public class Pacing {
   }
 
   /** Runs one task in each slot. */
-  void runWave(int stage, double seconds) {
+  private void runWave(int stage, double seconds) {
     now += seconds;
     for (int slot = 0; slot < 4; slot++) {
       workload.finishTask(stage, seconds, now);
     }
   }
 
-  void want(String what, int least, int most) {
+  private void want(String what, int least, int most) {
     int got = workload.executors(now);
-    if (got < least || got > most) {
-      throw new AssertionError(what + ": got " + got + " executors, want " + least + " to " + most);
-    }
+    assertTrue(
+        least <= got && got <= most,
+        what + ": got " + got + " executors, want " + least + " to " + most);
   }
 }
