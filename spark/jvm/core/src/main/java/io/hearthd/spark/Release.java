@@ -1,7 +1,7 @@
 package io.hearthd.spark;
 
-import io.hearthd.spark.allocation.Internals;
-import io.hearthd.spark.eventlog.EventLog;
+import io.hearthd.spark.allocation.AllocationInternals;
+import io.hearthd.spark.eventlog.EventLogInternals;
 import io.hearthd.spark.shim.Shims;
 
 /**
@@ -20,8 +20,8 @@ public final class Release {
     }
     try {
       Shims.link();
-      Internals.check();
-      EventLog.checkInternals();
+      AllocationInternals.check();
+      EventLogInternals.check();
       return null;
     } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
       return "Spark " + version + " differs from the tested builds (" + e + ")";

@@ -8,8 +8,6 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.plugin.DriverPlugin;
 import org.apache.spark.api.plugin.PluginContext;
-import org.apache.spark.deploy.history.RollingEventLogFilesWriter;
-import org.apache.spark.scheduler.EventLoggingListener;
 import scala.Option;
 
 /**
@@ -30,13 +28,6 @@ public final class EventLog implements DriverPlugin {
 
   private SparkConf conf;
   private SparkConf original;
-
-  /** Throws if this release lacks the internals that this package depends on. */
-  public static void checkInternals() throws NoSuchFieldException {
-    Reflection.requireField(SparkContext.class, "_eventLogDir", Option.class);
-    Reflection.requireMethods(EventLoggingListener.class, "logWriter");
-    Reflection.requireMethods(RollingEventLogFilesWriter.class, "rollEventLogFile logPath");
-  }
 
   /** Spark calls this before it registers the application and opens the log. */
   @Override

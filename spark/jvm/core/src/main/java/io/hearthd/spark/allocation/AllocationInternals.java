@@ -18,8 +18,8 @@ import org.apache.spark.scheduler.dynalloc.ExecutorMonitor;
 import org.apache.spark.util.Clock;
 
 /** Lists the internals of Spark that this package depends on. */
-public final class Internals {
-  private Internals() {}
+public final class AllocationInternals {
+  private AllocationInternals() {}
 
   /** Throws an exception or a LinkageError if this release lacks one. It changes nothing. */
   public static void check() throws ReflectiveOperationException {
