@@ -2,12 +2,15 @@ package io.hearthd.spark.files;
 
 import java.io.FileOutputStream;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 
 /**
  * Records when Spark fetches or unpacks its inputs, so that the worker does not take the files of
  * those periods for the job's output. Package leftfiles reads the record.
  */
-public class Fetches {
+public final class Fetches {
+  private Fetches() {}
+
   public static void begin() {
     append("begin " + System.currentTimeMillis() + "\n");
   }
@@ -17,13 +20,8 @@ public class Fetches {
   }
 
   private static void append(String line) {
-    try {
-      FileOutputStream out = new FileOutputStream(".hearth-fetches", true);
-      try {
-        out.write(line.getBytes("UTF-8"));
-      } finally {
-        out.close();
-      }
+    try (FileOutputStream out = new FileOutputStream(".hearth-fetches", true)) {
+      out.write(line.getBytes(StandardCharsets.UTF_8));
     } catch (IOException e) { // the disk is full, which the fetch will report
     }
   }

@@ -8,7 +8,6 @@ import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.OutputStream;
-import java.nio.Buffer;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.util.List;
@@ -33,7 +32,7 @@ import org.apache.spark.api.plugin.PluginContext;
  * accepts, each public static method here replaces its namesake in Hadoop's RawLocalFileSystem: see
  * FileHooks.
  */
-public class FileClient implements ExecutorPlugin {
+public final class FileClient implements ExecutorPlugin {
   private static final String REMEDY = "use storage that all hosts share, such as S3, HDFS or NFS";
 
   /** The callers of these methods go on to open the copy without Hadoop. */
@@ -51,8 +50,9 @@ public class FileClient implements ExecutorPlugin {
   /** It is null unless this executor sees the driver's directory. */
   private static volatile String sharedDir;
 
-  public void init(PluginContext context, Map conf) {
-    String dir = (String) conf.get("dir");
+  @Override
+  public void init(PluginContext context, Map<String, String> conf) {
+    String dir = conf.get("dir");
     if (new File(dir, ".hearth-spark.properties").canWrite()) {
       sharedDir = dir;
     } else {
@@ -141,7 +141,7 @@ public class FileClient implements ExecutorPlugin {
     return isOwn || Reflection.calledBy(WANT_LOCAL_COPY) ? null : name;
   }
 
-  static Object ask(String operation, String name, Object... args) throws IOException {
+  private static Object ask(String operation, String name, Object... args) throws IOException {
     Object response;
     try {
       response = driver.ask(new Object[] {operation, name, args});
@@ -190,7 +190,7 @@ public class FileClient implements ExecutorPlugin {
     if (response instanceof FileServer.Status) {
       return new FileStatus[] {convert(fs, path, (FileServer.Status) response)};
     }
-    List entries = (List) response;
+    List<?> entries = (List<?>) response;
     FileStatus[] converted = new FileStatus[entries.size()];
     for (int i = 0; i < converted.length; i++) {
       FileServer.Status entry = (FileServer.Status) entries.get(i);
@@ -231,7 +231,7 @@ public class FileClient implements ExecutorPlugin {
   }
 
   public static boolean delete(FileSystem fs, Path path, boolean recursive) throws IOException {
-    return Boolean.TRUE.equals(ask("delete", nameInDriver(fs, path), Boolean.valueOf(recursive)));
+    return Boolean.TRUE.equals(ask("delete", nameInDriver(fs, path), recursive));
   }
 
   public static void setPermission(FileSystem fs, Path path, FsPermission mode) throws IOException {
@@ -241,7 +241,7 @@ public class FileClient implements ExecutorPlugin {
   }
 
   public static void setTimes(FileSystem fs, Path path, long mtime, long atime) throws IOException {
-    ask("touch", nameInDriver(fs, path), Long.valueOf(mtime), Long.valueOf(atime));
+    ask("touch", nameInDriver(fs, path), mtime, atime);
   }
 
   public static FSDataInputStream open(FileSystem fs, Path path, int unused) throws IOException {
@@ -258,11 +258,11 @@ public class FileClient implements ExecutorPlugin {
   public static OutputStream createOutputStreamWithMode(
       FileSystem fs, Path path, boolean append, FsPermission unused) throws IOException {
     String name = nameInDriver(fs, path);
-    return new Output(name, (FileServer.Status) ask("create", name, Boolean.valueOf(append)));
+    return new Output(name, (FileServer.Status) ask("create", name, append));
   }
 
   /** Reads a file up to the length that it had when it was opened. */
-  static class Input extends FSInputStream {
+  private static final class Input extends FSInputStream {
     private static final int MIN_CHUNK = 64 << 10;
 
     private final String name;
@@ -278,6 +278,7 @@ public class FileClient implements ExecutorPlugin {
       this.statistics = statistics;
     }
 
+    @Override
     public synchronized void seek(long offset) throws IOException {
       if (offset < 0) {
         throw new EOFException("Cannot seek to a negative offset");
@@ -285,24 +286,29 @@ public class FileClient implements ExecutorPlugin {
       position = offset;
     }
 
+    @Override
     public synchronized long getPos() {
       return position;
     }
 
+    @Override
     public boolean seekToNewSource(long offset) {
       return false;
     }
 
+    @Override
     public synchronized int available() {
-      return (int) Math.max(0L, Math.min(status.length - position, (long) Integer.MAX_VALUE));
+      return (int) Math.max(0L, Math.min(status.length - position, Integer.MAX_VALUE));
     }
 
+    @Override
     public int read() throws IOException {
       byte[] one = new byte[1];
       return read(one, 0, 1) < 0 ? -1 : one[0] & 0xff;
     }
 
     /** Reads less than length only at the end, like a local file. */
+    @Override
     public synchronized int read(byte[] into, int offset, int length) throws IOException {
       int total = Math.min(length, available());
       int done = 0;
@@ -316,30 +322,33 @@ public class FileClient implements ExecutorPlugin {
         position += n;
         done += n;
       }
-      statistics.incrementBytesRead((long) total);
+      statistics.incrementBytesRead(total);
       return total == 0 && length > 0 ? -1 : total;
     }
 
     /**
      * Unlike Hadoop's default, this accepts ranges that overlap, as those of a checksum file do. It
-     * uses reflection because Spark 3's Hadoop has no FileRange.
+     * uses reflection and raw types, and lacks {@code @Override}, because Spark 3's Hadoop has
+     * neither this method nor FileRange.
      */
+    @SuppressWarnings("rawtypes")
     public void readVectored(List ranges, IntFunction allocate) throws IOException {
       for (Object range : ranges) {
-        byte[] data = new byte[((Integer) Reflection.call(range, "getLength")).intValue()];
-        readFully(((Long) Reflection.call(range, "getOffset")).longValue(), data);
+        byte[] data = new byte[(Integer) Reflection.call(range, "getLength")];
+        readFully((Long) Reflection.call(range, "getOffset"), data);
         ByteBuffer buffer = ((ByteBuffer) allocate.apply(data.length)).put(data);
-        ((Buffer) buffer).flip();
+        buffer.flip();
         try {
           Class.forName("org.apache.hadoop.fs.FileRange")
-              .getMethod("setData", new Class[] {CompletableFuture.class})
-              .invoke(range, new Object[] {CompletableFuture.completedFuture(buffer)});
+              .getMethod("setData", CompletableFuture.class)
+              .invoke(range, CompletableFuture.completedFuture(buffer));
         } catch (ReflectiveOperationException e) {
           throw new IOException(e);
         }
       }
     }
 
+    @SuppressWarnings("rawtypes")
     public void readVectored(List ranges, IntFunction allocate, Consumer unused)
         throws IOException {
       readVectored(ranges, allocate);
@@ -349,16 +358,13 @@ public class FileClient implements ExecutorPlugin {
     private void fetch(int wanted) throws IOException {
       int ahead = position == chunkOffset + chunk.length ? 4 * chunk.length : 0;
       int size = Math.min(available(), Math.max(wanted, Math.max(ahead, MIN_CHUNK)));
-      chunk =
-          (byte[])
-              FileClient.ask(
-                  "read", name, status.inode, Long.valueOf(position), Integer.valueOf(size));
+      chunk = (byte[]) ask("read", name, status.inode, position, size);
       chunkOffset = position;
     }
   }
 
   /** After one failure every flush fails, so that a task cannot commit a file with a gap. */
-  static class Output extends OutputStream {
+  private static final class Output extends OutputStream {
     private final String name;
     private final String inode;
     private final ByteArrayOutputStream pending = new ByteArrayOutputStream();
@@ -371,10 +377,12 @@ public class FileClient implements ExecutorPlugin {
       position = status.length;
     }
 
+    @Override
     public void write(int value) throws IOException {
       write(new byte[] {(byte) value}, 0, 1);
     }
 
+    @Override
     public synchronized void write(byte[] data, int offset, int length) throws IOException {
       int done = 0;
       while (done < length) {
@@ -387,6 +395,7 @@ public class FileClient implements ExecutorPlugin {
       }
     }
 
+    @Override
     public synchronized void flush() throws IOException {
       if (failure != null) {
         throw new IOException(failure.getMessage());
@@ -395,7 +404,7 @@ public class FileClient implements ExecutorPlugin {
         return;
       }
       try {
-        FileClient.ask("write", name, inode, Long.valueOf(position), pending.toByteArray());
+        ask("write", name, inode, position, pending.toByteArray());
       } catch (IOException e) {
         failure = e;
         throw e;
@@ -404,6 +413,7 @@ public class FileClient implements ExecutorPlugin {
       pending.reset();
     }
 
+    @Override
     public void close() throws IOException {
       flush();
     }

@@ -25,18 +25,20 @@ import org.apache.xbean.asm9.Type;
  *   <li>Spark's Utils.fetchFile and Utils.unpack tell Fetches when they begin and end.
  * </ul>
  */
-public class FileHooks implements ClassFileTransformer {
-  static final String LOCAL_FS = "org/apache/hadoop/fs/RawLocalFileSystem";
-  static final String UTILS = "org/apache/spark/util/Utils$";
-  static final String CLIENT = "io/hearthd/spark/files/FileClient";
-  static final String FETCHES = "io/hearthd/spark/files/Fetches";
-  static final String FS = "Lorg/apache/hadoop/fs/FileSystem;";
-  static final String PATH = "Lorg/apache/hadoop/fs/Path;";
+public final class FileHooks implements ClassFileTransformer {
+  private static final String LOCAL_FS = "org/apache/hadoop/fs/RawLocalFileSystem";
+  private static final String UTILS = "org/apache/spark/util/Utils$";
+  private static final String CLIENT = "io/hearthd/spark/files/FileClient";
+  private static final String FETCHES = "io/hearthd/spark/files/Fetches";
+  private static final String FS = "Lorg/apache/hadoop/fs/FileSystem;";
+  private static final String PATH = "Lorg/apache/hadoop/fs/Path;";
 
   /** The names and descriptors of FileClient's methods. */
-  private final Set replacements = new HashSet();
+  private final Set<String> replacements = new HashSet<>();
 
   private int changedClasses;
+
+  private FileHooks() {}
 
   public static void install(Instrumentation jvm) throws ClassNotFoundException {
     FileHooks hooks = new FileHooks();
@@ -57,8 +59,9 @@ public class FileHooks implements ClassFileTransformer {
     }
   }
 
+  @Override
   public byte[] transform(
-      ClassLoader loader, String name, Class old, ProtectionDomain domain, byte[] code) {
+      ClassLoader loader, String name, Class<?> old, ProtectionDomain domain, byte[] code) {
     boolean isLocalFs = LOCAL_FS.equals(name) && !replacements.isEmpty();
     if (!isLocalFs && !UTILS.equals(name)) {
       return null;
@@ -71,16 +74,17 @@ public class FileHooks implements ClassFileTransformer {
     return changed;
   }
 
-  static class Finder extends ClassVisitor {
-    final boolean isLocalFs;
-    final Set replacements;
+  private static final class Finder extends ClassVisitor {
+    private final boolean isLocalFs;
+    private final Set<String> replacements;
 
-    Finder(ClassVisitor next, boolean isLocalFs, Set replacements) {
+    Finder(ClassVisitor next, boolean isLocalFs, Set<String> replacements) {
       super(Opcodes.ASM9, next);
       this.isLocalFs = isLocalFs;
       this.replacements = replacements;
     }
 
+    @Override
     public MethodVisitor visitMethod(
         int access, String name, String descriptor, String signature, String[] exceptions) {
       MethodVisitor next = super.visitMethod(access, name, descriptor, signature, exceptions);
@@ -95,9 +99,9 @@ public class FileHooks implements ClassFileTransformer {
     }
   }
 
-  static class Forward extends MethodVisitor {
-    final String name;
-    final String descriptor;
+  private static final class Forward extends MethodVisitor {
+    private final String name;
+    private final String descriptor;
 
     Forward(MethodVisitor next, String name, String descriptor) {
       super(Opcodes.ASM9, next);
@@ -105,6 +109,7 @@ public class FileHooks implements ClassFileTransformer {
       this.descriptor = descriptor;
     }
 
+    @Override
     public void visitCode() {
       super.visitCode();
       Type[] args = Type.getArgumentTypes(descriptor);
@@ -131,16 +136,18 @@ public class FileHooks implements ClassFileTransformer {
     }
   }
 
-  static class RecordFetch extends MethodVisitor {
+  private static final class RecordFetch extends MethodVisitor {
     RecordFetch(MethodVisitor next) {
       super(Opcodes.ASM9, next);
     }
 
+    @Override
     public void visitCode() {
       super.visitCode();
       visitMethodInsn(Opcodes.INVOKESTATIC, FETCHES, "begin", "()V", false);
     }
 
+    @Override
     public void visitInsn(int opcode) {
       if (opcode == Opcodes.RETURN || opcode == Opcodes.ARETURN) {
         visitMethodInsn(Opcodes.INVOKESTATIC, FETCHES, "end", "()V", false);

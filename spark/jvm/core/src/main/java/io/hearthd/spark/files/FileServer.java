@@ -6,9 +6,9 @@ import java.io.FileNotFoundException;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.RandomAccessFile;
+import java.io.Serializable;
 import java.net.URI;
 import java.nio.file.Files;
-import java.nio.file.LinkOption;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.attribute.PosixFileAttributes;
 import java.nio.file.attribute.PosixFilePermissions;
@@ -21,7 +21,8 @@ import org.apache.hadoop.fs.LocalFileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.RawLocalFileSystem;
 import org.apache.spark.SparkContext;
-import org.apache.spark.api.plugin.*;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.PluginContext;
 
 /**
  * Serves the working directory of a cluster-mode driver to its executors, so that relative paths
@@ -31,7 +32,7 @@ import org.apache.spark.api.plugin.*;
  * it starts with "./", and otherwise as the program wrote it. The driver keeps no file open between
  * requests, so a lost executor leaks nothing.
  */
-public class FileServer implements DriverPlugin {
+public final class FileServer implements DriverPlugin {
   /** The most data in one message. Spark's heartbeats share the connection. */
   static final int MAX_CHUNK = 1 << 20;
 
@@ -41,7 +42,8 @@ public class FileServer implements DriverPlugin {
   private SparkContext context;
   private RawLocalFileSystem hadoop;
 
-  public Map init(SparkContext context, PluginContext unused) {
+  @Override
+  public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
     guardProject();
     return Collections.singletonMap("dir", DIR.getPath());
@@ -63,15 +65,14 @@ public class FileServer implements DriverPlugin {
   }
 
   /** Returns an exception as the response, because Spark would log and wrap one that is thrown. */
+  @Override
   public Object receive(Object message) {
     Object[] request = (Object[]) message;
     try {
       return serve((String) request[0], resolve((String) request[1]), (Object[]) request[2]);
     } catch (NoSuchFileException e) {
       return new FileNotFoundException("File " + e.getFile() + " does not exist");
-    } catch (IOException e) {
-      return e;
-    } catch (Project.IncompleteInputError e) {
+    } catch (IOException | Project.IncompleteInputError e) {
       return e;
     }
   }
@@ -102,9 +103,9 @@ public class FileServer implements DriverPlugin {
       throws IOException, Project.IncompleteInputError {
     switch (operation) {
       case "exists":
-        return Boolean.valueOf(file.exists());
+        return file.exists();
       case "has-directory":
-        return Boolean.valueOf(asInProgram((String) args[0]).isDirectory());
+        return asInProgram((String) args[0]).isDirectory();
       case "status":
         return new Status(file);
       case "list":
@@ -112,26 +113,26 @@ public class FileServer implements DriverPlugin {
         return list(file);
       case "check":
         requireComplete(file);
-        return Boolean.TRUE;
+        return true;
       case "mkdirs":
-        return Boolean.valueOf(file.mkdirs() || file.isDirectory());
+        return file.mkdirs() || file.isDirectory();
       case "create":
-        new FileOutputStream(file, ((Boolean) args[0]).booleanValue()).close();
+        new FileOutputStream(file, (Boolean) args[0]).close();
         return new Status(file);
       case "read":
       case "write":
-        return transfer(file, (String) args[0], ((Long) args[1]).longValue(), args[2]);
+        return transfer(file, (String) args[0], (Long) args[1], args[2]);
       case "rename":
-        return Boolean.valueOf(hadoop().rename(entry(file), entry(resolve((String) args[0]))));
+        return hadoop().rename(entry(file), entry(resolve((String) args[0])));
       case "delete":
-        return Boolean.valueOf(hadoop().delete(entry(file), ((Boolean) args[0]).booleanValue()));
+        return hadoop().delete(entry(file), (Boolean) args[0]);
       case "chmod": // Hadoop would start a process
         Files.setPosixFilePermissions(
             file.toPath(), PosixFilePermissions.fromString((String) args[0]));
-        return Boolean.TRUE;
+        return true;
       case "touch":
-        hadoop().setTimes(entry(file), ((Long) args[0]).longValue(), ((Long) args[1]).longValue());
-        return Boolean.TRUE;
+        hadoop().setTimes(entry(file), (Long) args[0], (Long) args[1]);
+        return true;
       default:
         throw new IOException("the driver's version of Hearth cannot " + operation + " a file");
     }
@@ -169,7 +170,7 @@ public class FileServer implements DriverPlugin {
     if (files == null) {
       throw new IOException("cannot list " + dir);
     }
-    List entries = new ArrayList();
+    List<Status> entries = new ArrayList<>();
     for (File file : files) {
       try {
         if (!isPrivate(file)) {
@@ -189,23 +190,20 @@ public class FileServer implements DriverPlugin {
       throw new IOException(file + " was replaced while a task had it open");
     }
     boolean writes = data instanceof byte[];
-    RandomAccessFile open = new RandomAccessFile(file, writes ? "rw" : "r");
-    try {
+    try (RandomAccessFile open = new RandomAccessFile(file, writes ? "rw" : "r")) {
       open.seek(offset);
       if (writes) {
         open.write((byte[]) data);
         return new byte[0];
       }
-      byte[] read = new byte[Math.min(((Integer) data).intValue(), MAX_CHUNK)];
+      byte[] read = new byte[Math.min((Integer) data, MAX_CHUNK)];
       open.readFully(read);
       return read;
-    } finally {
-      open.close();
     }
   }
 
   /** Workers of different versions exchange this class, so its fields must stay. */
-  public static class Status implements java.io.Serializable {
+  static final class Status implements Serializable {
     private static final long serialVersionUID = 1L;
 
     final String name;
@@ -220,9 +218,7 @@ public class FileServer implements DriverPlugin {
       if (!file.exists()) { // also below a regular file, for which NIO has another exception
         throw new NoSuchFileException(file.getPath());
       }
-      PosixFileAttributes read =
-          (PosixFileAttributes)
-              Files.readAttributes(file.toPath(), PosixFileAttributes.class, new LinkOption[0]);
+      PosixFileAttributes read = Files.readAttributes(file.toPath(), PosixFileAttributes.class);
       name = file.getName();
       path = file.getPath();
       inode = read.fileKey().toString();

@@ -7,13 +7,13 @@ import org.apache.hadoop.fs.GlobExpander;
 import org.apache.hadoop.fs.GlobPattern;
 
 /** Tells whether a reader of one of Hadoop's globs would get to a file that is not on the disk. */
-class Glob {
+final class Glob {
   /** For each alternative of the glob, an array with a pattern for each part of the path. */
-  private final List alternatives = new ArrayList();
+  private final List<GlobPattern[]> alternatives = new ArrayList<>();
 
   Glob(String absolute) throws IOException {
-    for (Object alternative : GlobExpander.expand(absolute)) {
-      String[] parts = ((String) alternative).split("/");
+    for (String alternative : GlobExpander.expand(absolute)) {
+      String[] parts = alternative.split("/");
       GlobPattern[] patterns = new GlobPattern[parts.length];
       for (int i = 0; i < parts.length; i++) {
         patterns[i] = new GlobPattern(parts[i]);
@@ -25,8 +25,8 @@ class Glob {
   /** Takes a name as in Project. A reader also lists each directory that matches. */
   boolean reaches(String name) {
     String[] parts = (FileServer.DIR.getPath() + "/" + name).split("/");
-    for (Object patterns : alternatives) {
-      if (reaches((GlobPattern[]) patterns, parts, name.endsWith(Project.UNLISTED))) {
+    for (GlobPattern[] patterns : alternatives) {
+      if (reaches(patterns, parts, name.endsWith(Project.UNLISTED))) {
         return true;
       }
     }

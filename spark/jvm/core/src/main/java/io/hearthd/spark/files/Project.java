@@ -4,10 +4,11 @@ import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOError;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.util.ArrayList;
-import java.util.Collection;
 import java.util.List;
+import java.util.NavigableMap;
 import java.util.NavigableSet;
 import java.util.TreeMap;
 import java.util.TreeSet;
@@ -23,7 +24,7 @@ import org.apache.spark.unsafe.Platform;
  * <p>A name is a path relative to the directory, without a slash at its end. The directory itself
  * has the empty name. All methods are safe for concurrent use.
  */
-public class Project {
+public final class Project {
   /** Ends the name of a directory whose contents the client has not listed. */
   public static final String UNLISTED = "/**";
 
@@ -34,25 +35,27 @@ public class Project {
   private static final String DATASETS_FILE = ".hearth-datasets";
 
   /** The files that were not sent. */
-  private static final TreeSet leftOut = new TreeSet();
+  private static final NavigableSet<String> leftOut = new TreeSet<>();
 
   /** For each file that has changed on a notebook's machine, the version that has changed it. */
-  private static final TreeMap changed = new TreeMap();
+  private static final NavigableMap<String, Long> changed = new TreeMap<>();
 
   /** The directories that Spark has written, and that lack nothing. */
-  private static final TreeSet datasets = new TreeSet();
+  private static final NavigableSet<String> datasets = new TreeSet<>();
 
   /** The directory has all changes up to this version. */
   private static long copiedVersion;
 
   private static volatile SparkContext context;
 
+  private Project() {}
+
   /**
    * It is no Exception, because Spark wraps those in an AnalysisException, and programs take that
    * for "there is no data yet". It is no Error either, because Spark expands globs in a Scala
    * Future, which wraps an Error in an Exception.
    */
-  public static class IncompleteInputError extends Throwable {
+  public static final class IncompleteInputError extends Throwable {
     private static final long serialVersionUID = 1L;
 
     IncompleteInputError(String message) {
@@ -69,8 +72,8 @@ public class Project {
   static synchronized void start(SparkContext newContext) throws IOException {
     File list = new File(".hearth/left-out");
     if (context == null && list.exists()) {
-      for (Object line : Files.readAllLines(list.toPath())) {
-        if (!((String) line).isEmpty() && !((String) line).endsWith("/")) {
+      for (String line : Files.readAllLines(list.toPath())) {
+        if (!line.isEmpty() && !line.endsWith("/")) {
           leftOut.add(line);
         }
       }
@@ -106,9 +109,9 @@ public class Project {
     if (name == null) {
       return;
     }
-    for (Object path : leftOutAt(name)) {
-      if (belongsTo((String) path, name) && !isFile(name) && !isFile((String) path)) {
-        notSent((String) path, name).raise();
+    for (String path : leftOutAt(name)) {
+      if (belongsTo(path, name) && !isFile(name) && !isFile(path)) {
+        notSent(path, name).raise();
       }
     }
     if (!changed.isEmpty() && !isStream() && isEmptyOnDisk(name)) {
@@ -122,7 +125,7 @@ public class Project {
     if (name == null || changed.isEmpty() || isStream()) {
       return;
     }
-    String tags = String.valueOf((Object) context.getLocalProperty("spark.job.tags"));
+    String tags = String.valueOf(context.getLocalProperty("spark.job.tags"));
     int start = tags.indexOf(VERSION_TAG);
     if (start >= 0) { // a foreachBatch function's queries have no such tag
       requireVersion(
@@ -133,17 +136,16 @@ public class Project {
   /** Fails if a glob, given as an absolute path, would overlook a file. */
   static synchronized void requireMatches(String glob) throws IOException {
     Glob pattern = new Glob(glob);
-    for (Object path : leftOut) {
-      boolean isLacking = pattern.reaches((String) path) && !isFile((String) path);
-      if (isLacking && !isOverwrittenPartOf((String) path, nameOf(glob))) {
-        notSent((String) path, String.valueOf((Object) new File((String) path).getParent()))
-            .raise();
+    for (String path : leftOut) {
+      boolean isLacking = pattern.reaches(path) && !isFile(path);
+      if (isLacking && !isOverwrittenPartOf(path, nameOf(glob))) {
+        notSent(path, String.valueOf(new File(path).getParent())).raise();
       }
     }
-    for (Object path : changed.keySet()) {
-      boolean isNew = versionOf(path) > copiedVersion && !onDisk((String) path);
-      if (isNew && !isStream() && pattern.reaches((String) path)) {
-        outdated((String) path).raise();
+    for (String path : changed.keySet()) {
+      boolean isNew = changed.get(path) > copiedVersion && !onDisk(path);
+      if (isNew && !isStream() && pattern.reaches(path)) {
+        outdated(path).raise();
       }
     }
   }
@@ -157,9 +159,9 @@ public class Project {
   }
 
   private static void requireVersion(String name, long version) {
-    for (Object path : changedAt(name, version)) {
-      if (belongsTo((String) path, name)) {
-        outdated((String) path).raise();
+    for (String path : changedAt(name, version)) {
+      if (belongsTo(path, name)) {
+        outdated(path).raise();
       }
     }
   }
@@ -201,11 +203,7 @@ public class Project {
     return entries == null ? !onDisk(name) : entries.length == 0;
   }
 
-  private static long versionOf(Object path) {
-    return ((Long) changed.get(path)).longValue();
-  }
-
-  private static List leftOutAt(String name) {
+  private static List<String> leftOutAt(String name) {
     return entriesAt(leftOut, name);
   }
 
@@ -214,10 +212,10 @@ public class Project {
     return new File(FileServer.DIR, name).isFile();
   }
 
-  private static List changedAt(String name, long afterVersion) {
-    List paths = new ArrayList();
-    for (Object path : entriesAt(changed.navigableKeySet(), name)) {
-      if (versionOf(path) > afterVersion) {
+  private static List<String> changedAt(String name, long afterVersion) {
+    List<String> paths = new ArrayList<>();
+    for (String path : entriesAt(changed.navigableKeySet(), name)) {
+      if (changed.get(path) > afterVersion) {
         paths.add(path);
       }
     }
@@ -225,8 +223,8 @@ public class Project {
   }
 
   /** Returns the entries at or below a name, and any unlisted directory that may hide it. */
-  private static List entriesAt(NavigableSet entries, String name) {
-    List found = within(entries, name);
+  private static List<String> entriesAt(NavigableSet<String> entries, String name) {
+    List<String> found = within(entries, name);
     for (String dir = new File(name).getParent(); dir != null; dir = new File(dir).getParent()) {
       if (entries.contains(dir + UNLISTED) && !isOverwrittenPartOf(dir + UNLISTED, name)) {
         found.add(dir + UNLISTED);
@@ -240,11 +238,11 @@ public class Project {
   }
 
   /** Returns the paths of a sorted set that are a name, or lie below it. */
-  public static List within(NavigableSet paths, String name) {
+  public static List<String> within(NavigableSet<String> paths, String name) {
     if (name.isEmpty()) {
-      return new ArrayList((Collection) paths);
+      return new ArrayList<>(paths);
     }
-    List found = new ArrayList((Collection) paths.subSet(name + "/", name + "0")); // 0 follows /
+    List<String> found = new ArrayList<>(paths.subSet(name + "/", name + "0")); // 0 follows /
     if (paths.contains(name)) {
       found.add(name);
     }
@@ -279,10 +277,8 @@ public class Project {
 
   /** Notes that the program has deleted a path, so the user's version no longer matters. */
   static synchronized void noteDeleted(String name) {
-    leftOut.removeAll(new TreeSet(within(leftOut, name)));
-    for (Object path : within(changed.navigableKeySet(), name)) {
-      changed.remove(path);
-    }
+    within(leftOut, name).forEach(leftOut::remove);
+    within(changed.navigableKeySet(), name).forEach(changed::remove);
   }
 
   /** Records a directory that a download must treat as a whole, except for dot directories. */
@@ -311,11 +307,8 @@ public class Project {
     if (line.contains("\n")) {
       return; // a download treats it as separate files
     }
-    FileOutputStream out = new FileOutputStream(DATASETS_FILE, true);
-    try {
-      out.write((line + "\n").getBytes("UTF-8"));
-    } finally {
-      out.close();
+    try (FileOutputStream out = new FileOutputStream(DATASETS_FILE, true)) {
+      out.write((line + "\n").getBytes(StandardCharsets.UTF_8));
     }
   }
 
@@ -323,13 +316,13 @@ public class Project {
 
   /** Notes that the directory lacks the user's version of a file. */
   public static synchronized void markChanged(String path, long version) {
-    changed.put(path, Long.valueOf(version));
+    changed.put(path, version);
   }
 
   /** Notes that the directory has the user's version of a file, without any copying. */
   public static synchronized void markEqual(String path) {
     leftOut.remove(path);
-    if (changed.containsKey(path) && versionOf(path) > copiedVersion) {
+    if (changed.containsKey(path) && changed.get(path) > copiedVersion) {
       changed.remove(path);
     }
   }
@@ -342,12 +335,12 @@ public class Project {
     }
   }
 
-  public static synchronized List leftOutFiles() {
+  public static synchronized List<String> leftOutFiles() {
     return leftOutAt("");
   }
 
   /** Returns the files whose changes have not been copied. */
-  public static synchronized List pendingChanges() {
+  public static synchronized List<String> pendingChanges() {
     return changedAt("", copiedVersion);
   }
 
@@ -357,7 +350,7 @@ public class Project {
 
   /** Notes that a directory is the user's again. */
   public static synchronized void removeDataset(String name) throws IOException {
-    for (Object dataset : within(datasets, name)) {
+    for (String dataset : within(datasets, name)) {
       record("-" + dataset);
       datasets.remove(dataset);
     }

@@ -5,7 +5,14 @@ import java.io.IOException;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
-import org.apache.hadoop.fs.*;
+import org.apache.hadoop.fs.FSDataInputStream;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.LocalFileSystem;
+import org.apache.hadoop.fs.LocatedFileStatus;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.PathFilter;
+import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.permission.FsPermission;
 
 /**
@@ -16,7 +23,7 @@ import org.apache.hadoop.fs.permission.FsPermission;
  * reader fails instead of finding nothing, and an overwrite deletes the path first, as it would on
  * that machine.
  */
-public class ProjectFileSystem extends LocalFileSystem {
+public final class ProjectFileSystem extends LocalFileSystem {
   /** Matches the directories that a writer creates in its dataset before it writes any rows. */
   private static final Pattern STAGING =
       Pattern.compile("(.*?)/(_temporary|_delta_log|\\.spark-staging-[^/]*|\\.hive-staging[^/]*)/");
@@ -44,6 +51,7 @@ public class ProjectFileSystem extends LocalFileSystem {
   }
 
   /** Stays in Hadoop's cache, because many programs close the shared instance after each use. */
+  @Override
   public void close() {
     processDeleteOnExit();
   }
@@ -57,10 +65,12 @@ public class ProjectFileSystem extends LocalFileSystem {
     return !path.getName().equals("_spark_metadata") && Project.isMissing(nameOf(path));
   }
 
+  @Override
   public boolean exists(Path path) throws IOException {
     return isMissing(path) || super.exists(path);
   }
 
+  @Override
   public FileStatus getFileStatus(Path path) throws IOException {
     if (isMissing(path)) {
       return new FileStatus(0L, true, 1, 0L, 0L, makeQualified(path));
@@ -68,17 +78,20 @@ public class ProjectFileSystem extends LocalFileSystem {
     return super.getFileStatus(path);
   }
 
+  @Override
   public FSDataInputStream open(Path path, int bufferSize) throws IOException {
     Project.requireComplete(nameOf(path));
     return super.open(path, bufferSize);
   }
 
+  @Override
   public FileStatus[] listStatus(Path path) throws IOException {
     beforeListing(path);
     return isMissing(path) ? new FileStatus[0] : super.listStatus(path);
   }
 
-  public RemoteIterator listLocatedStatus(Path path) throws IOException {
+  @Override
+  public RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path) throws IOException {
     beforeListing(path);
     return super.listLocatedStatus(path);
   }
@@ -96,21 +109,25 @@ public class ProjectFileSystem extends LocalFileSystem {
     Project.requireComplete(name);
   }
 
+  @Override
   public FileStatus[] globStatus(Path pattern) throws IOException {
     Project.requireMatches(pathToFile(pattern).getPath());
     return original.globStatus(makeQualified(pattern)); // it lists more than the pattern matches
   }
 
+  @Override
   public FileStatus[] globStatus(Path pattern, PathFilter filter) throws IOException {
     Project.requireMatches(pathToFile(pattern).getPath());
     return original.globStatus(makeQualified(pattern), filter);
   }
 
+  @Override
   public boolean mkdirs(Path path) throws IOException {
     beforeCreating(path);
     return super.mkdirs(path);
   }
 
+  @Override
   public boolean mkdirs(Path path, FsPermission permission) throws IOException {
     beforeCreating(path);
     return super.mkdirs(path, permission);
@@ -137,11 +154,13 @@ public class ProjectFileSystem extends LocalFileSystem {
     Project.beginWrite(name);
   }
 
+  @Override
   public boolean rename(Path from, Path to) throws IOException {
     Project.requireComplete(nameOf(from));
     return original.rename(makeQualified(from), makeQualified(to));
   }
 
+  @Override
   public boolean delete(Path path, boolean recursive) throws IOException {
     String name = nameOf(path);
     if (name == null || !recursive) {

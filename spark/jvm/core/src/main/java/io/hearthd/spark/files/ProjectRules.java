@@ -7,16 +7,19 @@ import java.io.IOException;
 import java.net.URI;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkEnv;
+import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
-import org.apache.spark.sql.catalyst.trees.TreeNode;
+import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
+import org.apache.spark.sql.sources.BaseRelation;
 import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
 
@@ -24,26 +27,16 @@ import scala.runtime.BoxedUnit;
  * The SQL extension that asks Project about the uses of a path that ProjectFileSystem does not see.
  * Its rules change no plan.
  */
-public class ProjectRules extends AbstractFunction1 {
-  public Object apply(Object object) {
-    SparkSessionExtensions extensions = (SparkSessionExtensions) object;
-    extensions.injectCheckRule(
-        new AbstractFunction1() {
-          public Object apply(Object session) {
-            return new CheckWrites();
-          }
-        });
-    extensions.injectOptimizerRule(
-        new AbstractFunction1() {
-          public Object apply(Object session) {
-            return new CheckReads();
-          }
-        });
+public final class ProjectRules extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
+  @Override
+  public BoxedUnit apply(SparkSessionExtensions extensions) {
+    extensions.injectCheckRule(session -> new CheckWrites());
+    extensions.injectOptimizerRule(session -> new CheckReads());
     return BoxedUnit.UNIT;
   }
 
   /** Returns the name of a path in Project, or null. */
-  static String nameOf(Path path) {
+  private static String nameOf(Path path) {
     URI uri = Project.qualify(path).toUri();
     return "file".equals(uri.getScheme()) ? Project.nameOf(uri.getPath()) : null;
   }
@@ -52,19 +45,18 @@ public class ProjectRules extends AbstractFunction1 {
    * Checks the inputs of each query, because Spark lists the files of a view or a DataFrame only
    * once. By the time of optimization, cached data has replaced its inputs.
    */
-  public static class CheckReads extends Rule {
-    public TreeNode apply(TreeNode plan) {
+  private static final class CheckReads extends Rule<LogicalPlan> {
+    @Override
+    public LogicalPlan apply(LogicalPlan plan) {
       plan.foreach(
-          new AbstractFunction1() {
-            public Object apply(Object node) {
-              check(node);
-              return BoxedUnit.UNIT;
-            }
+          node -> {
+            check(node);
+            return BoxedUnit.UNIT;
           });
       return plan;
     }
 
-    static void check(Object node) {
+    private static void check(LogicalPlan node) {
       FileIndex index = fileIndexOf(node);
       if (index == null) {
         return;
@@ -74,15 +66,15 @@ public class ProjectRules extends AbstractFunction1 {
       }
     }
 
-    static FileIndex fileIndexOf(Object node) {
+    private static FileIndex fileIndexOf(LogicalPlan node) {
       if (node instanceof LogicalRelation) {
-        Object relation = ((LogicalRelation) node).relation();
+        BaseRelation relation = ((LogicalRelation) node).relation();
         return relation instanceof HadoopFsRelation
             ? ((HadoopFsRelation) relation).location()
             : null;
       }
       if (node instanceof DataSourceV2Relation) {
-        Object table = ((DataSourceV2Relation) node).table();
+        Table table = ((DataSourceV2Relation) node).table();
         return table instanceof FileTable ? ((FileTable) table).fileIndex() : null;
       }
       return null;
@@ -90,16 +82,17 @@ public class ProjectRules extends AbstractFunction1 {
   }
 
   /** Checks the modes that may end a write before it creates anything, and streams. */
-  static class CheckWrites extends AbstractFunction1 {
+  private static final class CheckWrites extends AbstractFunction1<LogicalPlan, BoxedUnit> {
     private static final String FILE_SINK = "FileSink[";
 
-    public Object apply(Object plan) {
+    @Override
+    public BoxedUnit apply(LogicalPlan plan) {
       if (plan instanceof InsertIntoHadoopFsRelationCommand) {
         InsertIntoHadoopFsRelationCommand write = (InsertIntoHadoopFsRelationCommand) plan;
         // Spark deletes a static partition before it creates anything, which is too late to refuse.
         // Scala 2.12 and 2.13 declare isEmpty in different traits.
         boolean wholeDataset = (Boolean) Reflection.call(write.staticPartitions(), "isEmpty");
-        if (!write.mode().name().equals("Overwrite") || !wholeDataset) {
+        if (write.mode() != SaveMode.Overwrite || !wholeDataset) {
           Project.requireCurrent(nameOf(write.outputPath()));
         }
       }
@@ -110,7 +103,7 @@ public class ProjectRules extends AbstractFunction1 {
     }
 
     /** A stream's logs are written through Hadoop's FileContext, and not its FileSystem. */
-    private void checkStream(WriteToStream stream) {
+    private static void checkStream(WriteToStream stream) {
       Path checkpoint = new Path(stream.resolvedCheckpointLocation());
       String name = nameOf(checkpoint);
       boolean supervised = SparkEnv.get().conf().getBoolean("spark.driver.supervise", false);
