@@ -81,7 +81,7 @@ func (p *Proxy) sendHeartbeats(ctx context.Context) {
 	}
 }
 
-// heartbeat makes a call that ConnectServer.java intercepts. gRPC intercepts only methods that exist.
+// heartbeat makes a call that Calls.java intercepts. gRPC intercepts only methods that exist.
 func (p *Proxy) heartbeat(ctx context.Context, id model.JobID, n Notice) error {
 	server := p.cfg.Cluster.Server(id)
 	if server.Addr == "" {

@@ -16,28 +16,25 @@ import scala.runtime.BoxedUnit;
  *
  * <p>As a check rule, it only starts to listen, since that connects to a Hive metastore.
  */
-class CatalogWatch extends AbstractFunction1 implements ExternalCatalogEventListener {
+final class CatalogWatch extends AbstractFunction1<LogicalPlan, BoxedUnit>
+    implements ExternalCatalogEventListener {
   private final SparkSession spark;
   private boolean listening;
 
-  CatalogWatch(SparkSession spark) {
+  private CatalogWatch(SparkSession spark) {
     this.spark = spark;
   }
 
   static void install(SparkSession spark) {
-    final CatalogWatch watch = new CatalogWatch(spark);
+    CatalogWatch watch = new CatalogWatch(spark);
     ((org.apache.spark.sql.classic.SparkSession) spark)
         .extensions()
-        .injectCheckRule(
-            new AbstractFunction1() {
-              public Object apply(Object session) {
-                return watch;
-              }
-            });
+        .injectCheckRule(session -> watch);
   }
 
-  public Object apply(Object plan) {
-    if (((LogicalPlan) plan).nodeName().matches("(Create|Replace|SaveAs).*Table.*")) {
+  @Override
+  public BoxedUnit apply(LogicalPlan plan) {
+    if (plan.nodeName().matches("(Create|Replace|SaveAs).*Table.*")) {
       listen();
     }
     return BoxedUnit.UNIT;
@@ -51,12 +48,12 @@ class CatalogWatch extends AbstractFunction1 implements ExternalCatalogEventList
   }
 
   /** Runs in the thread of the query. Catalogs such as Iceberg's send no events. */
+  @Override
   public void onEvent(ExternalCatalogEvent event) {
     String kind = spark.conf().get("spark.sql.catalogImplementation");
     boolean forgets = kind.equals("in-memory") || new File("metastore_db").exists();
-    if (forgets && event instanceof CreateTableEvent) {
-      SQLConf.get()
-          .setConfString("spark.hearth.shortLivedTable", ((CreateTableEvent) event).name());
+    if (forgets && event instanceof CreateTableEvent created) {
+      SQLConf.get().setConfString("spark.hearth.shortLivedTable", created.name());
     }
   }
 }

@@ -6,31 +6,23 @@ import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.relay.Relay;
 import java.io.File;
 import java.net.InetAddress;
-import java.net.URLDecoder;
-import java.nio.charset.StandardCharsets;
-import java.security.MessageDigest;
-import java.util.Arrays;
-import java.util.concurrent.ForkJoinPool;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.ExecutorAllocationClient;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
-import org.apache.spark.api.java.JavaRDD;
-import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolderInfo;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
 import org.apache.spark.sql.streaming.StreamingQuery;
-import org.sparkproject.connect.grpc.Context;
 import org.sparkproject.connect.grpc.Metadata;
-import org.sparkproject.connect.grpc.ServerCall;
-import org.sparkproject.connect.grpc.ServerCallHandler;
-import org.sparkproject.connect.grpc.ServerInterceptor;
-import org.sparkproject.connect.grpc.Status;
+import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -38,7 +30,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * with 0 once it is idle. The first two arguments are the idle timeout and the start timeout, in
  * ms.
  */
-public class ConnectServer {
+public final class ConnectServer {
   /**
    * The idle timeout of a server that should leave. It spans the gaps between the queries of one
    * cell.
@@ -50,6 +42,13 @@ public class ConnectServer {
 
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
   private static final String REDACTION = "spark.redaction.regex";
+
+  /** The classes with the slowest static initializers that every SparkSession needs. */
+  private static final List<String> SLOW_SQL_CLASSES =
+      List.of(
+          "org.apache.spark.sql.ml.InternalFunctionRegistration$", // starts Scala's reflection
+          "org.apache.spark.sql.catalyst.analysis.FunctionRegistry$",
+          "org.apache.spark.sql.internal.SQLConf$");
 
   static volatile String token;
   static volatile SparkContext context;
@@ -65,13 +64,15 @@ public class ConnectServer {
   private static String yieldReason;
   private static long yieldNanos;
 
+  private ConnectServer() {}
+
   public static void main(String[] args) throws Exception {
     startDeadlineNanos = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(Long.parseLong(args[1]));
     try {
       boolean isStock = StockSpark.isChosen(new SparkConf());
       start(isStock);
       if (!isStock) {
-        new Warmer().start();
+        new Thread(new Warmer(context)).start();
       }
       serve(Long.parseLong(args[0]));
     } catch (Throwable e) {
@@ -98,7 +99,8 @@ public class ConnectServer {
     }
     redactRequests(conf);
     boolean adaptsSpark = !isStock && Release.problem() == null;
-    if (adaptsSpark) {
+    boolean adaptsSessions = adaptsSpark && hasSessionInternals();
+    if (adaptsSessions) {
       Plugins.add(conf, Sessions.class);
     }
     // The cache would keep each version of a project until the executor exits.
@@ -114,6 +116,8 @@ public class ConnectServer {
     spark.sessionState();
     if (adaptsSpark) {
       CatalogWatch.install(spark);
+    }
+    if (adaptsSessions) {
       StreamArtifacts.install(spark);
     }
     if (project.length > 1) { // as on the laptop, relative paths start beside the notebook
@@ -127,6 +131,22 @@ public class ConnectServer {
     Relay.sparkPort = SparkConnectService$.MODULE$.localPort();
   }
 
+  /** Reports whether this build has what Sessions and StreamArtifacts use, and warns if not. */
+  static boolean hasSessionInternals() {
+    try {
+      Sessions.checkInternals();
+      StreamArtifacts.checkInternals();
+      return true;
+    } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
+      System.err.println(
+          "WARNING: Hearth: this build of Spark differs from the tested builds ("
+              + e
+              + "), so closed sessions keep their Python processes and files, and a stream's UDFs"
+              + " lack the project. Upgrade Hearth, or choose another release of Spark.");
+      return false;
+    }
+  }
+
   /**
    * Creates the SparkContext while another thread initializes Spark SQL, which takes about as long.
    * Two threads that initialize Spark SQL's classes can deadlock, because those refer to each
@@ -134,13 +154,23 @@ public class ConnectServer {
    * code.
    */
   private static SparkContext createContext(SparkConf conf) throws InterruptedException {
-    Thread initializer = new SqlInitializer();
+    Thread initializer = new Thread(ConnectServer::initializeSql);
     if (!hasThirdPartyCode(conf)) {
       initializer.start();
     }
     SparkContext created = new SparkContext(conf);
     initializer.join();
     return created;
+  }
+
+  private static void initializeSql() {
+    for (String name : SLOW_SQL_CLASSES) {
+      try {
+        Class.forName(name);
+      } catch (ClassNotFoundException e) {
+        // Another release or a custom build may lack it.
+      }
+    }
   }
 
   /** Reports whether the constructor of a SparkContext would run code that may use Spark SQL. */
@@ -187,9 +217,11 @@ public class ConnectServer {
     if (SparkConnectService.listActiveExecutions().isRight()) {
       markBusy();
     }
-    for (Object query : spark.sharedState().activeStreamingQueries().values()) {
+    // The class of the values is in another package in Spark 4.0.
+    Map<UUID, ? extends StreamingQuery> streams = spark.sharedState().activeStreamingQueries();
+    for (StreamingQuery query : streams.values()) {
       markBusy();
-      renewSession((StreamingQuery) query);
+      renewSession(query);
     }
   }
 
@@ -197,11 +229,10 @@ public class ConnectServer {
   private static void renewSession(StreamingQuery query) {
     String id = ((org.apache.spark.sql.classic.SparkSession) query.sparkSession()).sessionUUID();
     SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
-    for (Object session :
-        CollectionConverters.asJava((scala.collection.Seq) sessions.listActiveSessions())) {
-      if (((SessionHolderInfo) session).serverSessionId().equals(id)) {
+    for (SessionHolderInfo session : CollectionConverters.asJava(sessions.listActiveSessions())) {
+      if (session.serverSessionId().equals(id)) {
         // Counts as an access.
-        sessions.getIsolatedSessionIfPresent(((SessionHolderInfo) session).key());
+        sessions.getIsolatedSessionIfPresent(session.key());
       }
     }
   }
@@ -255,10 +286,8 @@ public class ConnectServer {
     if (!isUsed()) {
       return 0; // the session of the warm-up belongs to no client
     }
-    return CollectionConverters.asJava(
-            (scala.collection.Seq)
-                SparkConnectService$.MODULE$.sessionManager().listActiveSessions())
-        .size();
+    SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
+    return CollectionConverters.asJava(sessions.listActiveSessions()).size();
   }
 
   static synchronized Metadata activity() {
@@ -271,7 +300,7 @@ public class ConnectServer {
     return out;
   }
 
-  static synchronized boolean mayYield(long afterMs) {
+  private static synchronized boolean mayYield(long afterMs) {
     return !stopping && idleForMs() >= (countSessions() > 0 ? Math.max(afterMs, 1L) : 1L);
   }
 
@@ -291,10 +320,10 @@ public class ConnectServer {
   static void yieldExecutors(String reason, long afterMs, String ids) {
     if (mayYield(afterMs)) {
       System.err.println("Releasing executors " + ids + " of the Spark Connect server: " + reason);
-      scala.collection.IterableOnceOps list =
-          CollectionConverters.asScala(Arrays.asList((Object[]) ids.split(",")));
+      Seq<String> executors =
+          CollectionConverters.asScala(List.of(ids.split(",")).iterator()).toList();
       ((ExecutorAllocationClient) context.schedulerBackend())
-          .killExecutors(list.toList(), false, false, false);
+          .killExecutors(executors, false, false, false);
     }
   }
 
@@ -315,160 +344,5 @@ public class ConnectServer {
   static synchronized void endCall() {
     calls--;
     markBusy();
-  }
-
-  /** Runs the slowest static initializers that every SparkSession needs. */
-  static class SqlInitializer extends Thread {
-    static final String[] CLASSES = {
-      "org.apache.spark.sql.ml.InternalFunctionRegistration$", // starts Scala's reflection
-      "org.apache.spark.sql.catalyst.analysis.FunctionRegistry$",
-      "org.apache.spark.sql.internal.SQLConf$",
-    };
-
-    public void run() {
-      for (String name : CLASSES) {
-        try {
-          Class.forName(name);
-        } catch (ClassNotFoundException e) {
-          // Another release or a custom build may lack it.
-        }
-      }
-    }
-  }
-
-  /**
-   * Prepares a server that was started ahead of its first call, and its executor, with WarmUp.java.
-   */
-  static class Warmer extends Thread {
-    /** Longer than a master takes to send a call that it has held. */
-    static final long POLL_MS = 1000L;
-
-    /** The first round loads classes, and the others give the JIT compiler its counts. */
-    static final int ROUNDS = 3;
-
-    /** How long the warm executor is kept for a first job. Many users log in and run none. */
-    static final long KEEP_MS = 300000L;
-
-    public void run() {
-      try {
-        do {
-          Thread.sleep(POLL_MS);
-        } while (!ConnectServer.isUsed() && !hasHadExecutor(ConnectServer.context));
-        if (!ConnectServer.isUsed()) {
-          warmUp(ConnectServer.context);
-        }
-      } catch (Exception e) {
-        System.err.println("Cannot warm up the Spark Connect server: " + e);
-      }
-    }
-
-    /**
-     * After a slow start, dynamic allocation may have released the first one. The list includes the
-     * driver.
-     */
-    boolean hasHadExecutor(SparkContext context) {
-      return CollectionConverters.asJava(
-                  (scala.collection.Seq) context.statusStore().executorList(false))
-              .size()
-          > 1;
-    }
-
-    void warmUp(SparkContext context) throws Exception {
-      Runnable queries = new WarmUp();
-      for (int i = 0; i < ROUNDS; i++) {
-        queries.run();
-        if (ConnectServer.isUsed()) {
-          return;
-        }
-      }
-      // Dynamic allocation keeps an executor that has a cached block.
-      JavaRDD block =
-          new JavaSparkContext(context)
-              .parallelize(Arrays.asList(new Object[] {""}), 1)
-              .setName("warm-up")
-              .cache();
-      block.count();
-      int jobs = context.dagScheduler().numTotalJobs();
-      System.err.println("The Spark Connect server is warm");
-      for (long ms = 0L;
-          ms < KEEP_MS && context.dagScheduler().numTotalJobs() == jobs;
-          ms += POLL_MS) {
-        Thread.sleep(POLL_MS);
-      }
-      Thread.sleep(POLL_MS); // until that job has a task on the executor
-      block.unpersist(false);
-    }
-  }
-
-  /** Counts the calls to Spark's listener, and handles the heartbeats of package spark/connect. */
-  public static class Calls implements ServerInterceptor, Context.CancellationListener {
-    public ServerCall.Listener interceptCall(
-        ServerCall call, Metadata headers, ServerCallHandler next) {
-      // Spark checks the token too, but may do so only after this interceptor.
-      if (!MessageDigest.isEqual(
-          ("Bearer " + ConnectServer.token).getBytes(),
-          header(headers, "authorization").getBytes())) {
-        return end(call, Status.UNAUTHENTICATED.withDescription("connect through a Hearth master"));
-      }
-      if (!header(headers, "hearth-heartbeat").isEmpty()) {
-        ConnectServer.pollQueries();
-        handleNotice(headers);
-        // For OK without a message, gRPC resets the stream.
-        call.close(Status.ABORTED, ConnectServer.activity());
-        return new ServerCall.Listener() {};
-      }
-      if (!header(headers, "hearth-warm-up").isEmpty()) {
-        return next.startCall(call, headers);
-      }
-      if (!ConnectServer.beginCall()) { // the client retries, and that starts the next server
-        return end(
-            call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));
-      }
-      Context.current().addListener(this, ForkJoinPool.commonPool());
-      return new ProjectRequests(next.startCall(call, headers));
-    }
-
-    /** gRPC cancels a call's context when the call ends in any way. */
-    public void cancelled(Context context) {
-      ConnectServer.endCall();
-    }
-
-    static void handleNotice(Metadata headers) {
-      String leave = URLDecoder.decode(header(headers, "hearth-leave"), StandardCharsets.UTF_8);
-      if (!leave.isEmpty()) {
-        ConnectServer.leave(leave);
-      }
-      String reason = URLDecoder.decode(header(headers, "hearth-yield"), StandardCharsets.UTF_8);
-      if (!reason.isEmpty()) {
-        long afterMs = Long.parseLong(header(headers, "hearth-yield-after-ms"));
-        String executors = header(headers, "hearth-yield-executors");
-        if (executors.isEmpty()) {
-          ConnectServer.yieldServer(reason, afterMs);
-        } else {
-          ConnectServer.yieldExecutors(reason, afterMs, executors);
-        }
-      }
-      String failJobs =
-          URLDecoder.decode(header(headers, "hearth-fail-jobs"), StandardCharsets.UTF_8);
-      if (!failJobs.isEmpty()) {
-        for (int job : ConnectServer.context.statusTracker().getActiveJobIds()) {
-          ConnectServer.context.cancelJob(job, "because " + failJobs);
-        }
-      }
-    }
-
-    static Metadata.Key key(String name) {
-      return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
-    }
-
-    static String header(Metadata headers, String name) {
-      Object value = headers.get(key(name));
-      return value == null ? "" : (String) value;
-    }
-
-    static ServerCall.Listener end(ServerCall call, Status status) {
-      call.close(status, new Metadata());
-      return new ServerCall.Listener() {};
-    }
   }
 }

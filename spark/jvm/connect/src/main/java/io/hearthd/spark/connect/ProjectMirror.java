@@ -4,14 +4,13 @@ import io.hearthd.spark.files.Fetches;
 import io.hearthd.spark.files.Project;
 import java.io.File;
 import java.io.IOException;
-import java.nio.file.CopyOption;
 import java.nio.file.Files;
 import java.nio.file.StandardCopyOption;
-import java.nio.file.attribute.FileAttribute;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.NavigableMap;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
@@ -30,22 +29,24 @@ import org.apache.spark.SparkFiles;
  * <p>Notebooks describe a file as "SIZE MTIME", followed by " CRC32" if they know that. They
  * describe a directory, whose path ends with a slash, as "", and what they have deleted as null.
  */
-class ProjectMirror {
+final class ProjectMirror {
   private static final String ARCHIVE = ".hearth-project";
 
   /** Holds the datasets of Spark's that the user's versions have replaced. */
   private static final String REPLACED = "hearth-replaced/";
 
   /** The latest description of each path on the user's machine. */
-  private static final TreeMap described = new TreeMap();
+  private static final NavigableMap<String, String> described = new TreeMap<>();
 
   /** The paths that this class has created. */
-  private static final Set copies = ConcurrentHashMap.newKeySet();
+  private static final Set<String> copies = ConcurrentHashMap.newKeySet();
 
   /** Counts the reports. */
   private static long version;
 
   private static long copiedVersion;
+
+  private ProjectMirror() {}
 
   static boolean isCopy(String path) {
     return copies.contains(path);
@@ -56,17 +57,17 @@ class ProjectMirror {
   }
 
   /** Notes the paths that have changed on the user's machine, so that queries refuse them. */
-  static synchronized void report(Map files) throws IOException {
+  static synchronized void report(Map<String, String> files) throws IOException {
     version++;
-    for (Object key : files.keySet()) {
-      String path = (String) key;
+    for (Map.Entry<String, String> file : files.entrySet()) {
+      String path = file.getKey();
       if (path.startsWith("/") || ("/" + path + "/").contains("/../")) {
         throw new IOException(path + " is not in the project");
       }
-      String description = (String) files.get(path);
-      Object before =
+      String description = file.getValue();
+      String before =
           description == null ? described.remove(path) : described.put(path, description);
-      if (!isSame((String) before, description)) { // another notebook may have been first
+      if (!isSame(before, description)) { // another notebook may have been first
         noteChange(path, description);
       }
     }
@@ -82,8 +83,8 @@ class ProjectMirror {
 
   private static void noteChange(String path, String description) throws IOException {
     if (path.endsWith("/") && description == null) {
-      for (Object file : filesAt(path.substring(0, path.length() - 1))) {
-        Project.markChanged((String) file, version);
+      for (String file : filesAt(path.substring(0, path.length() - 1))) {
+        Project.markChanged(file, version);
       }
     } else if (path.endsWith("/")) {
       return; // a program may create the directory for Spark's output
@@ -114,24 +115,25 @@ class ProjectMirror {
    * Brings the directory up to date with the archive that a session has added. files describes the
    * whole project. It returns the datasets of Spark's that it has moved to REPLACED.
    */
-  static synchronized List copy(String session, Map files) throws IOException {
+  static synchronized List<String> copy(String session, Map<String, String> files)
+      throws IOException {
     File source = new File(SparkFiles.getRootDirectory(), UUID.fromString(session) + "/" + ARCHIVE);
     if (!source.isDirectory()) {
       throw new IOException("the session has no project");
     }
-    Map complete = new HashMap(files);
-    for (Object path : described.keySet()) {
+    Map<String, String> complete = new HashMap<>(files);
+    for (String path : described.keySet()) {
       complete.putIfAbsent(path, null);
     }
     report(complete);
-    for (Object path : Project.leftOutFiles()) {
-      if (new File(source, (String) path).isFile()) { // the user has edited .gitignore
-        Project.markChanged((String) path, version);
+    for (String path : Project.leftOutFiles()) {
+      if (new File(source, path).isFile()) { // the user has edited .gitignore
+        Project.markChanged(path, version);
       }
     }
     Fetches.begin(); // the copies are no output
     try {
-      List replaced = setAsideChangedDatasets();
+      List<String> replaced = setAsideChangedDatasets();
       copyChanges(source);
       return replaced;
     } finally {
@@ -140,25 +142,25 @@ class ProjectMirror {
   }
 
   /** A mixture of the user's files and Spark's would lose or repeat rows. */
-  private static List setAsideChangedDatasets() throws IOException {
-    List replaced = new ArrayList();
-    for (Object path : Project.pendingChanges()) {
-      String dataset = Project.datasetOf((String) path);
-      if (dataset == null || !Project.belongsTo((String) path, dataset)) {
+  private static List<String> setAsideChangedDatasets() throws IOException {
+    List<String> replaced = new ArrayList<>();
+    for (String path : Project.pendingChanges()) {
+      String dataset = Project.datasetOf(path);
+      if (dataset == null || !Project.belongsTo(path, dataset)) {
         continue;
       }
       if (!copies.containsAll(filesAt(dataset))) {
         File kept = new File(REPLACED + dataset);
         FileUtils.deleteQuietly(kept);
         FileUtils.forceMkdirParent(kept);
-        Files.move(new File(dataset).toPath(), kept.toPath(), new CopyOption[0]);
+        Files.move(new File(dataset).toPath(), kept.toPath());
         Project.addDataset(REPLACED + dataset);
         replaced.add(dataset);
       }
       Project.removeDataset(dataset);
-      for (Object own : Project.within(described.navigableKeySet(), dataset)) {
-        if (!((String) own).endsWith("/")) {
-          Project.markChanged((String) own, version);
+      for (String own : Project.within(described.navigableKeySet(), dataset)) {
+        if (!own.endsWith("/")) {
+          Project.markChanged(own, version);
         }
       }
     }
@@ -166,14 +168,13 @@ class ProjectMirror {
   }
 
   private static void copyChanges(File source) throws IOException {
-    List changes = Project.pendingChanges();
-    for (Object path : changes) { // first, because a directory may take the place of a file
-      if (!new File(source, (String) path).isFile()) {
-        delete((String) path);
+    List<String> changes = Project.pendingChanges();
+    for (String path : changes) { // first, because a directory may take the place of a file
+      if (!new File(source, path).isFile()) {
+        delete(path);
       }
     }
-    for (Object key : changes) {
-      String path = (String) key;
+    for (String path : changes) {
       boolean wasSent = new File(source, path).isFile();
       if (wasSent) {
         replace(new File(path).getAbsoluteFile(), new File(source, path));
@@ -183,14 +184,13 @@ class ProjectMirror {
     }
     copiedVersion = version;
     Project.markCopied(version);
-    for (Object path : described.keySet()) {
-      if (((String) path).endsWith("/")) {
-        copyDirectory(new File((String) path));
+    for (String path : described.keySet()) {
+      if (path.endsWith("/")) {
+        copyDirectory(new File(path));
       }
     }
     if (!new File(ARCHIVE).exists()) { // PYTHONPATH leads through it
-      Files.createSymbolicLink(
-          new File(ARCHIVE).toPath(), new File(".").toPath(), new FileAttribute[0]);
+      Files.createSymbolicLink(new File(ARCHIVE).toPath(), new File(".").toPath());
     }
     if (!changes.isEmpty()) {
       ConnectServer.refreshCaches();
@@ -217,19 +217,18 @@ class ProjectMirror {
 
   /** Renames a copy, so that another notebook's query never reads half of a file. */
   private static void replace(File target, File source) throws IOException {
-    CopyOption[] overwrite = {StandardCopyOption.REPLACE_EXISTING};
     File copy = new File(ARCHIVE + ".tmp");
-    Files.copy(source.toPath(), copy.toPath(), overwrite);
+    Files.copy(source.toPath(), copy.toPath(), StandardCopyOption.REPLACE_EXISTING);
     FileUtils.forceMkdirParent(target);
     if (target.isDirectory()) {
       FileUtils.deleteDirectory(target);
     }
-    Files.move(copy.toPath(), target.toPath(), new CopyOption[] {StandardCopyOption.ATOMIC_MOVE});
+    Files.move(copy.toPath(), target.toPath(), StandardCopyOption.ATOMIC_MOVE);
   }
 
   /** Returns the files on the server's disk that are at or below a name. */
-  private static Set filesAt(String name) {
-    Set files = new TreeSet();
+  private static Set<String> filesAt(String name) {
+    Set<String> files = new TreeSet<>();
     File file = new File(name);
     if (file.isFile()) {
       files.add(name);

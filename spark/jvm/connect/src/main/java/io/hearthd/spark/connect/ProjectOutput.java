@@ -9,7 +9,7 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /** Finds what queries have written to the server's directory, whichever API they have used. */
-class ProjectOutput {
+final class ProjectOutput {
   /** Matches what the worker and Spark keep there. CatalogWatch reports the warehouse's tables. */
   private static final String OWN_FILES =
       "std(out|err)([.-].*)?|hearth-.*|derby\\.log|metastore_db|spark-warehouse";
@@ -17,17 +17,17 @@ class ProjectOutput {
   private static final int MAX_PATHS = 100;
 
   private final long sinceMs;
-  private final Set known;
-  private final Set found = new TreeSet();
+  private final Set<String> known;
+  private final Set<String> found = new TreeSet<>();
 
   /** The search skips what was last written before sinceMs, and the paths that are known. */
-  ProjectOutput(long sinceMs, List known) {
+  ProjectOutput(long sinceMs, List<String> known) {
     this.sinceMs = sinceMs;
-    this.known = new HashSet(known);
+    this.known = new HashSet<>(known);
   }
 
   /** Returns datasets, and the files that belong to none. */
-  Set find() {
+  Set<String> find() {
     search("");
     return found;
   }

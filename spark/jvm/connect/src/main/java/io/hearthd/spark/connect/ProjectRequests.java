@@ -1,5 +1,6 @@
 package io.hearthd.spark.connect;
 
+import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.util.HashMap;
@@ -15,31 +16,35 @@ import org.sparkproject.connect.grpc.ServerCall;
  * add a method, so the package calls spark.conf.get(KEY, request). This class replaces the default
  * value with the response, and Spark returns that, because no such property is set. Both are JSON.
  */
-class ProjectRequests extends ForwardingServerCallListener {
+final class ProjectRequests<ReqT> extends ForwardingServerCallListener<ReqT> {
   private static final String KEY = "spark.hearth.project";
   private static final ObjectMapper JSON = new ObjectMapper();
+  private static final TypeReference<Map<String, Object>> OBJECT = new TypeReference<>() {};
 
-  private final ServerCall.Listener spark;
+  private final ServerCall.Listener<ReqT> spark;
 
-  ProjectRequests(ServerCall.Listener spark) {
+  ProjectRequests(ServerCall.Listener<ReqT> spark) {
     this.spark = spark;
   }
 
-  protected ServerCall.Listener delegate() {
+  @Override
+  protected ServerCall.Listener<ReqT> delegate() {
     return spark;
   }
 
-  public void onMessage(Object message) {
+  @Override
+  @SuppressWarnings("unchecked") // one ConfigRequest replaces another
+  public void onMessage(ReqT message) {
     spark.onMessage(
-        message instanceof ConfigRequest ? withResponse((ConfigRequest) message) : message);
+        message instanceof ConfigRequest config ? (ReqT) withResponse(config) : message);
   }
 
-  private static Object withResponse(ConfigRequest request) {
+  private static ConfigRequest withResponse(ConfigRequest request) {
     ConfigRequest.GetWithDefault get = request.getOperation().getGetWithDefault();
     if (get.getPairsCount() != 1 || !get.getPairs(0).getKey().equals(KEY)) {
       return request;
     }
-    ConfigRequest.Builder changed = (ConfigRequest.Builder) request.toBuilder();
+    ConfigRequest.Builder changed = request.toBuilder();
     KeyValue.Builder pair =
         changed.getOperationBuilder().getGetWithDefaultBuilder().getPairsBuilder(0);
     pair.setValue(respond(pair.getValue()));
@@ -48,34 +53,32 @@ class ProjectRequests extends ForwardingServerCallListener {
 
   private static String respond(String request) {
     try {
-      return JSON.writeValueAsString(serve((Map) JSON.readValue(request, Map.class)));
+      return JSON.writeValueAsString(serve(JSON.readValue(request, OBJECT)));
     } catch (Exception e) {
       return JSON.createObjectNode().put("error", e.toString()).toString();
     }
   }
 
-  private static Map serve(Map request) throws IOException {
-    Map response = new HashMap();
+  @SuppressWarnings("unchecked") // respond reports a value of the wrong type, like any other error
+  private static Map<String, Object> serve(Map<String, Object> request) throws IOException {
+    Map<String, Object> response = new HashMap<>();
     String operation = (String) request.get("operation");
     switch (operation) {
-      case "copy":
-        response.put(
-            "replaced",
-            ProjectMirror.copy((String) request.get("session"), (Map) request.get("files")));
-        response.put("version", Long.valueOf(ProjectMirror.copiedVersion()));
-        return response;
-      case "report":
-        ProjectMirror.report((Map) request.get("files"));
-        return response;
-      case "clock":
-        response.put("ms", Long.valueOf(System.currentTimeMillis()));
-        return response;
-      case "output":
+      case "copy" -> {
+        String session = (String) request.get("session");
+        Map<String, String> files = (Map<String, String>) request.get("files");
+        response.put("replaced", ProjectMirror.copy(session, files));
+        response.put("version", ProjectMirror.copiedVersion());
+      }
+      case "report" -> ProjectMirror.report((Map<String, String>) request.get("files"));
+      case "clock" -> response.put("ms", System.currentTimeMillis());
+      case "output" -> {
         long sinceMs = ((Number) request.get("since")).longValue();
-        response.put("paths", new ProjectOutput(sinceMs, (List) request.get("known")).find());
-        return response;
-      default:
-        throw new IOException("this version of Hearth has no operation " + operation);
+        List<String> known = (List<String>) request.get("known");
+        response.put("paths", new ProjectOutput(sinceMs, known).find());
+      }
+      default -> throw new IOException("this version of Hearth has no operation " + operation);
     }
+    return response;
   }
 }

@@ -19,45 +19,64 @@ import org.apache.spark.api.plugin.DriverPlugin;
 import org.apache.spark.api.plugin.ExecutorPlugin;
 import org.apache.spark.api.plugin.PluginContext;
 import org.apache.spark.api.plugin.SparkPlugin;
+import org.apache.spark.api.python.PythonWorkerFactory;
+import org.apache.spark.sql.connect.service.SessionHolderInfo;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
+import scala.Tuple2;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Stops the Python processes of closed Spark Connect sessions, and deletes their files, on the
  * server and on each executor. Spark starts Python daemons for each session and keeps them until
  * the JVM exits, while a notebook opens a session for each edit.
  */
-public class Sessions implements SparkPlugin {
+public final class Sessions implements SparkPlugin {
+  /** Throws unless this build of Spark has the internals that this class uses. */
+  static void checkInternals() throws NoSuchFieldException {
+    Reflection.requireField(
+        SparkEnv.class, "pythonWorkers", scala.collection.mutable.HashMap.class);
+    Reflection.requireField(PythonWorkerFactory.class, "daemon", Process.class);
+    Reflection.requireMethods(SparkContext.class, "addedArchives");
+    Reflection.requireMethods(SparkConnectSessionManager.class, "listClosedSessions");
+  }
+
+  @Override
   public DriverPlugin driverPlugin() {
     return new OnServer();
   }
 
+  @Override
   public ExecutorPlugin executorPlugin() {
     return new OnExecutor();
   }
 
-  static class OnServer extends Sweeper implements DriverPlugin {
+  private static final class OnServer extends Sweeper implements DriverPlugin {
     private static final Pattern ARCHIVE = Pattern.compile("project-([0-9a-f-]{36})\\.zip");
 
     private SparkContext context;
 
-    public Map init(SparkContext context, PluginContext unused) {
+    @Override
+    public Map<String, String> init(SparkContext context, PluginContext unused) {
       this.context = context;
       start();
       return Collections.emptyMap();
     }
 
-    public Object receive(Object message) throws Exception {
+    @Override
+    public Object receive(Object message) {
       Object[] args = (Object[]) message;
-      return Boolean.valueOf(hasEnded((String) args[0], Boolean.TRUE.equals(args[1])));
+      return hasEnded((String) args[0], Boolean.TRUE.equals(args[1]));
     }
 
-    boolean hasEnded(String session, boolean hasProject) throws Exception {
+    @Override
+    boolean hasEnded(String session, boolean hasProject) {
       if (hasProject) {
         return archivesOf(originOf(session)) == null;
       }
-      Class service = Class.forName("org.apache.spark.sql.connect.service.SparkConnectService$");
-      Object sessions = Reflection.call(service.getField("MODULE$").get(null), "sessionManager");
-      for (Object closed : Reflection.listOf(Reflection.call(sessions, "listClosedSessions"))) {
-        if (session.equals(Reflection.call(closed, "serverSessionId"))) {
+      SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
+      for (SessionHolderInfo closed : CollectionConverters.asJava(sessions.listClosedSessions())) {
+        if (session.equals(closed.serverSessionId())) {
           return true;
         }
       }
@@ -66,12 +85,8 @@ public class Sessions implements SparkPlugin {
 
     /** Returns a text with the URLs of a session's archives, or null. */
     private String archivesOf(String session) {
-      for (Object entry : Reflection.listOf(Reflection.call(context, "addedArchives"))) {
-        if (session.equals(((scala.Tuple2) entry)._1())) {
-          return String.valueOf(((scala.Tuple2) entry)._2());
-        }
-      }
-      return null;
+      Object archives = CollectionConverters.asJava(context.addedArchives()).get(session);
+      return archives == null ? null : archives.toString();
     }
 
     /**
@@ -83,30 +98,34 @@ public class Sessions implements SparkPlugin {
       return name.find() ? name.group(1) : session;
     }
 
+    @Override
     public void shutdown() {
       cancel();
     }
   }
 
-  static class OnExecutor extends Sweeper implements ExecutorPlugin {
+  private static final class OnExecutor extends Sweeper implements ExecutorPlugin {
     private PluginContext server;
 
-    public void init(PluginContext server, Map unused) {
+    @Override
+    public void init(PluginContext server, Map<String, String> unused) {
       this.server = server;
       start();
     }
 
+    @Override
     boolean hasEnded(String session, boolean hasProject) throws Exception {
-      return Boolean.TRUE.equals(server.ask(new Object[] {session, Boolean.valueOf(hasProject)}));
+      return Boolean.TRUE.equals(server.ask(new Object[] {session, hasProject}));
     }
 
+    @Override
     public void shutdown() {
       cancel();
     }
   }
 
   /** Cleans up one JVM. Each session has a directory there, which is named after its UUID. */
-  abstract static class Sweeper extends TimerTask {
+  private abstract static class Sweeper extends TimerTask {
     private static final long INTERVAL_MS = 3000L;
 
     /**
@@ -116,7 +135,7 @@ public class Sessions implements SparkPlugin {
     private static final long IDLE_MS = 600000L;
 
     /** For how many ms each PythonWorkerFactory has had no workers. */
-    private Map idleMs = new HashMap();
+    private Map<PythonWorkerFactory, Long> idleMs = new HashMap<>();
 
     private boolean warned;
 
@@ -126,6 +145,7 @@ public class Sessions implements SparkPlugin {
       new Timer("HearthSessions", true).schedule(this, INTERVAL_MS, INTERVAL_MS);
     }
 
+    @Override
     public void run() {
       try {
         sweep();
@@ -137,9 +157,9 @@ public class Sessions implements SparkPlugin {
       }
     }
 
-    void sweep() throws Exception {
+    private void sweep() throws Exception {
       File root = new File(SparkFiles.getRootDirectory());
-      List ended = new ArrayList();
+      List<String> ended = new ArrayList<>();
       for (File dir : root.listFiles()) {
         boolean isSession = dir.getName().matches("[0-9a-f-]{36}");
         if (isSession && hasEnded(dir.getName(), new File(dir, ".hearth-project").exists())) {
@@ -148,38 +168,47 @@ public class Sessions implements SparkPlugin {
       }
       SparkEnv env = SparkEnv.get();
       synchronized (env) { // like SparkEnv.createPythonWorker
-        stopDaemons(Reflection.get(env, SparkEnv.class, "pythonWorkers"), ended);
+        stopDaemons(factoriesOf(env), ended);
       }
-      for (Object session : ended) {
-        FileUtils.deleteQuietly(new File(root, (String) session));
-        deleteDownloads((String) session);
+      for (String session : ended) {
+        FileUtils.deleteQuietly(new File(root, session));
+        deleteDownloads(session);
       }
     }
 
     /** Spark starts another daemon if a session needs one again. */
-    void stopDaemons(Object factories, List ended) throws Exception {
-      Map stillIdle = new HashMap();
-      for (Object entry : Reflection.listOf(factories)) {
-        Object key = ((scala.Tuple2) entry)._1();
-        Object factory = ((scala.Tuple2) entry)._2();
-        Process daemon = (Process) Reflection.get(factory, factory.getClass(), "daemon");
+    private void stopDaemons(Map<Object, PythonWorkerFactory> factories, List<String> ended) {
+      Map<PythonWorkerFactory, Long> stillIdle = new HashMap<>();
+      for (Object key : new ArrayList<>(factories.keySet())) {
+        PythonWorkerFactory factory = factories.get(key);
+        Process daemon = (Process) Reflection.get(factory, PythonWorkerFactory.class, "daemon");
         long ms = 0L;
-        if (daemon != null && !daemon.children().findAny().isPresent()) {
-          ms = ((Long) idleMs.getOrDefault(factory, Long.valueOf(0L))).longValue() + INTERVAL_MS;
+        if (daemon != null && daemon.children().findAny().isEmpty()) {
+          ms = idleMs.getOrDefault(factory, 0L) + INTERVAL_MS;
         }
-        stillIdle.put(factory, Long.valueOf(ms));
+        stillIdle.put(factory, ms);
         if (ms >= IDLE_MS || ended.contains(sessionOf(key))) {
-          Reflection.call(factory, "stop");
-          ((scala.collection.mutable.HashMap) factories).remove(key);
+          factory.stop();
+          factories.remove(key);
         }
       }
       idleMs = stillIdle;
     }
 
-    Object sessionOf(Object key) {
-      for (Object variable : Reflection.listOf(Reflection.call(key, "envVars"))) {
-        if ("SPARK_JOB_ARTIFACT_UUID".equals(((scala.Tuple2) variable)._1())) {
-          return ((scala.Tuple2) variable)._2();
+    /** Returns a view of Spark's own map. */
+    @SuppressWarnings("unchecked")
+    private static Map<Object, PythonWorkerFactory> factoriesOf(SparkEnv env) {
+      return CollectionConverters.asJava(
+          (scala.collection.mutable.Map<Object, PythonWorkerFactory>)
+              Reflection.get(env, SparkEnv.class, "pythonWorkers"));
+    }
+
+    /** The class of a key is private. */
+    private static Object sessionOf(Object key) {
+      for (Object entry : Reflection.listOf(Reflection.call(key, "envVars"))) {
+        Tuple2<?, ?> variable = (Tuple2<?, ?>) entry;
+        if ("SPARK_JOB_ARTIFACT_UUID".equals(variable._1())) {
+          return variable._2();
         }
       }
       return null;
@@ -189,7 +218,7 @@ public class Sessions implements SparkPlugin {
      * Spark downloads each archive to a new temporary directory. _session.py names the file. The
      * server also has a copy for each clone, which Spark deletes only after a garbage collection.
      */
-    void deleteDownloads(String session) {
+    private static void deleteDownloads(String session) {
       for (File dir : new File(System.getProperty("java.io.tmpdir")).listFiles()) {
         if (new File(dir, "project-" + session + ".zip").delete()) {
           dir.delete();

@@ -1,7 +1,13 @@
 package io.hearthd.spark.connect;
 
+import io.hearthd.spark.internal.Reflection;
 import java.lang.reflect.Field;
+import org.apache.spark.JobArtifactSet$;
+import org.apache.spark.JobArtifactState;
 import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.artifact.ArtifactManager;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import scala.Option;
 import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
 
@@ -11,51 +17,56 @@ import scala.runtime.BoxedUnit;
  *
  * <p>This check rule sets that variable, because it runs in the stream's thread just before.
  */
-class StreamArtifacts extends AbstractFunction1 {
+final class StreamArtifacts extends AbstractFunction1<LogicalPlan, BoxedUnit> {
+  private static final String CURRENT_STATE = "currentClientSessionState";
   private static final String CLONING_FOREACH_BATCH =
       "org/apache/spark/sql/connect/planner/"
           + "StreamingForeachBatchHelper$ForeachBatchSessionManager.class";
 
   private final SparkSession session;
 
-  StreamArtifacts(SparkSession session) {
+  private StreamArtifacts(SparkSession session) {
     this.session = session;
+  }
+
+  /** Throws unless this build of Spark has the internals that this class uses. */
+  static void checkInternals() throws NoSuchFieldException {
+    Reflection.requireField(JobArtifactSet$.class, CURRENT_STATE, ThreadLocal.class);
+    Reflection.requireMethods(ArtifactManager.class, "state");
   }
 
   static void install(SparkSession spark) {
     ((org.apache.spark.sql.classic.SparkSession) spark)
         .extensions()
-        .injectCheckRule(
-            new AbstractFunction1() {
-              public Object apply(Object session) {
-                return new StreamArtifacts((SparkSession) session);
-              }
-            });
+        .injectCheckRule(StreamArtifacts::new);
   }
 
-  public Object apply(Object plan) {
+  @Override
+  public BoxedUnit apply(LogicalPlan plan) {
     if (!Thread.currentThread().getName().startsWith("stream execution thread")) {
       return BoxedUnit.UNIT;
     }
     try {
-      Class sets = Class.forName("org.apache.spark.JobArtifactSet$");
-      Field current = sets.getDeclaredField("currentClientSessionState");
-      current.setAccessible(true);
-      Object manager =
+      ArtifactManager artifacts =
           ((org.apache.spark.sql.classic.SparkSession) sessionOfTasks()).artifactManager();
-      ((ThreadLocal) current.get(sets.getField("MODULE$").get(null)))
-          .set(scala.Option.apply(call(manager, "state")));
+      currentState().set(Option.apply(artifacts.state()));
     } catch (ReflectiveOperationException e) { // most streams import nothing from a project
       System.err.println("With this Spark release, a stream's UDFs lack the project: " + e);
     }
     return BoxedUnit.UNIT;
   }
 
+  @SuppressWarnings("unchecked")
+  private static ThreadLocal<Option<JobArtifactState>> currentState() {
+    return (ThreadLocal<Option<JobArtifactState>>)
+        Reflection.get(JobArtifactSet$.MODULE$, JobArtifactSet$.class, CURRENT_STATE);
+  }
+
   /**
    * Returns the session whose files the tasks of this thread's stream get. That is the stream's own
    * clone, except in older releases, which run a Python foreachBatch in the original session.
    */
-  private Object sessionOfTasks() throws ReflectiveOperationException {
+  private SparkSession sessionOfTasks() throws ReflectiveOperationException {
     if (SparkSession.class.getClassLoader().getResource(CLONING_FOREACH_BATCH) != null) {
       return session;
     }
@@ -63,10 +74,11 @@ class StreamArtifacts extends AbstractFunction1 {
     outer.setAccessible(true);
     Object stream = outer.get(Thread.currentThread());
     boolean foreachBatch = call(stream, "sink").getClass().getName().endsWith(".ForeachBatchSink");
-    return foreachBatch ? call(stream, "sparkSession") : (Object) session;
+    return foreachBatch ? (SparkSession) call(stream, "sparkSession") : session;
   }
 
+  /** The class of a stream is in another package in Spark 4.0. */
   private static Object call(Object object, String method) throws ReflectiveOperationException {
-    return object.getClass().getMethod(method, new Class[0]).invoke(object, new Object[0]);
+    return object.getClass().getMethod(method).invoke(object);
   }
 }

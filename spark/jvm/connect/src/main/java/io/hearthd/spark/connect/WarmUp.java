@@ -6,10 +6,17 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
-import org.apache.spark.connect.proto.*;
+import org.apache.spark.connect.proto.AnalyzePlanRequest;
+import org.apache.spark.connect.proto.ConfigRequest;
+import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.ReleaseSessionRequest;
+import org.apache.spark.connect.proto.SparkConnectServiceGrpc;
 import org.apache.spark.connect.proto.SparkConnectServiceGrpc.SparkConnectServiceBlockingStub;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
-import org.sparkproject.connect.grpc.*;
+import org.sparkproject.connect.grpc.Channel;
+import org.sparkproject.connect.grpc.ClientInterceptors;
+import org.sparkproject.connect.grpc.ManagedChannel;
+import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.netty.NettyChannelBuilder;
 import org.sparkproject.connect.grpc.stub.MetadataUtils;
 import org.sparkproject.connect.protobuf.Message;
@@ -19,7 +26,7 @@ import org.sparkproject.connect.protobuf.TextFormat;
  * Makes a notebook's typical calls to the Spark Connect server in this JVM, in a session that it
  * then releases.
  */
-public class WarmUp implements Runnable {
+public final class WarmUp implements Runnable {
   /** Each stage has one task, so that dynamic allocation requests no further executor. */
   private static final String[] RELATIONS = {
     "limit { limit: 1 input { project { input { range { end: 1000 step: 1 num_partitions: 1 } }"
@@ -33,6 +40,7 @@ public class WarmUp implements Runnable {
   private String session;
   private Channel channel;
 
+  @Override
   public void run() {
     SparkConf conf = SparkContext.getOrCreate().getConf();
     String host = conf.get("spark.connect.grpc.binding.address");
@@ -42,43 +50,31 @@ public class WarmUp implements Runnable {
             .usePlaintext()
             .build();
     Metadata headers = new Metadata();
-    headers.put(key("authorization"), "Bearer " + conf.get("spark.connect.authenticate.token"));
-    headers.put(key("hearth-warm-up"), "true");
+    headers.put(
+        Calls.key("authorization"), "Bearer " + conf.get("spark.connect.authenticate.token"));
+    headers.put(Calls.key("hearth-warm-up"), "true");
     channel =
         ClientInterceptors.intercept(
-            connection,
-            new ClientInterceptor[] {MetadataUtils.newAttachHeadersInterceptor(headers)});
+            connection, MetadataUtils.newAttachHeadersInterceptor(headers));
     session = "session_id: '" + UUID.randomUUID() + "' user_context { user_id: 'hearth-warm-up' } ";
     try {
       query();
     } finally {
-      stub()
-          .releaseSession((ReleaseSessionRequest) request(ReleaseSessionRequest.newBuilder(), ""));
+      stub().releaseSession(fill(ReleaseSessionRequest.newBuilder(), "").build());
       connection.shutdownNow();
     }
   }
 
   private void query() {
-    stub()
-        .config(
-            (ConfigRequest)
-                request(
-                    ConfigRequest.newBuilder(),
-                    "operation { set { pairs { key: 'spark.sql.shuffle.partitions' value: '1' }"
-                        + " } }"));
+    String settings =
+        "operation { set { pairs { key: 'spark.sql.shuffle.partitions' value: '1' } } }";
+    stub().config(fill(ConfigRequest.newBuilder(), settings).build());
     for (String relation : RELATIONS) {
       String plan = "plan { root { " + relation + " } }";
-      stub()
-          .analyzePlan(
-              (AnalyzePlanRequest)
-                  request(AnalyzePlanRequest.newBuilder(), "schema { " + plan + " }"));
-      Iterator responses =
-          stub()
-              .executePlan(
-                  (ExecutePlanRequest)
-                      request(
-                          ExecutePlanRequest.newBuilder(),
-                          plan + " request_options { reattach_options { reattachable: true } }"));
+      stub().analyzePlan(fill(AnalyzePlanRequest.newBuilder(), "schema { " + plan + " }").build());
+      String execution = plan + " request_options { reattach_options { reattachable: true } }";
+      Iterator<?> responses =
+          stub().executePlan(fill(ExecutePlanRequest.newBuilder(), execution).build());
       while (responses.hasNext()) {
         responses.next();
       }
@@ -90,20 +86,16 @@ public class WarmUp implements Runnable {
    * idle.
    */
   private SparkConnectServiceBlockingStub stub() {
-    return (SparkConnectServiceBlockingStub)
-        SparkConnectServiceGrpc.newBlockingStub(channel).withDeadlineAfter(3L, TimeUnit.MINUTES);
+    return SparkConnectServiceGrpc.newBlockingStub(channel).withDeadlineAfter(3L, TimeUnit.MINUTES);
   }
 
-  private Object request(Message.Builder builder, String text) {
+  /** Sets the session of a request, and the fields that are given in Protobuf's text format. */
+  private <B extends Message.Builder> B fill(B builder, String text) {
     try {
       TextFormat.merge(session + text, builder);
     } catch (TextFormat.ParseException e) {
       throw new IllegalArgumentException(e);
     }
-    return builder.build();
-  }
-
-  private static Metadata.Key key(String name) {
-    return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
+    return builder;
   }
 }
