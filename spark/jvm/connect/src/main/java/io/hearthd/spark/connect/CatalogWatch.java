@@ -1,7 +1,6 @@
 package io.hearthd.spark.connect;
 
 import java.io.File;
-import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.catalyst.catalog.CreateTableEvent;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEvent;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEventListener;
@@ -18,19 +17,7 @@ import scala.runtime.BoxedUnit;
  */
 final class CatalogWatch extends AbstractFunction1<LogicalPlan, BoxedUnit>
     implements ExternalCatalogEventListener {
-  private final SparkSession spark;
   private boolean listening;
-
-  private CatalogWatch(SparkSession spark) {
-    this.spark = spark;
-  }
-
-  static void install(SparkSession spark) {
-    CatalogWatch watch = new CatalogWatch(spark);
-    ((org.apache.spark.sql.classic.SparkSession) spark)
-        .extensions()
-        .injectCheckRule(session -> watch);
-  }
 
   @Override
   public BoxedUnit apply(LogicalPlan plan) {
@@ -42,7 +29,7 @@ final class CatalogWatch extends AbstractFunction1<LogicalPlan, BoxedUnit>
 
   private synchronized void listen() {
     if (!listening) {
-      spark.sharedState().externalCatalog().addListener(this);
+      ConnectServer.session().sharedState().externalCatalog().addListener(this);
       listening = true;
     }
   }
@@ -50,7 +37,7 @@ final class CatalogWatch extends AbstractFunction1<LogicalPlan, BoxedUnit>
   /** Runs in the thread of the query. Catalogs such as Iceberg's send no events. */
   @Override
   public void onEvent(ExternalCatalogEvent event) {
-    String kind = spark.conf().get("spark.sql.catalogImplementation");
+    String kind = ConnectServer.session().conf().get("spark.sql.catalogImplementation");
     boolean forgets = kind.equals("in-memory") || new File("metastore_db").exists();
     if (forgets && event instanceof CreateTableEvent created) {
       SQLConf.get().setConfString("spark.hearth.shortLivedTable", created.name());

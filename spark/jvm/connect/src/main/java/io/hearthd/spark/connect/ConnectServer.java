@@ -16,14 +16,17 @@ import org.apache.spark.ExecutorAllocationClient;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.connect.service.SessionHolderInfo;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
 import org.apache.spark.sql.streaming.StreamingQuery;
 import org.sparkproject.connect.grpc.Metadata;
+import scala.Function1;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
+import scala.runtime.BoxedUnit;
 
 /**
  * Runs Spark's own Connect server on loopback, relays the masters' connections to it, and exits
@@ -111,15 +114,17 @@ public final class ConnectServer {
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
     context = createContext(conf);
     String[] project = conf.get("spark.hearth.connect.project", "").split("/\\./");
-    spark = SparkSession.builder().sparkContext(context).config(conf).getOrCreate();
-    // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
-    spark.sessionState();
+    SparkSession.Builder builder = SparkSession.builder().sparkContext(context).config(conf);
     if (adaptsSpark) {
-      CatalogWatch.install(spark);
+      CatalogWatch watch = new CatalogWatch();
+      addCheckRule(builder, session -> watch);
     }
     if (adaptsSessions) {
-      StreamArtifacts.install(spark);
+      addCheckRule(builder, StreamArtifacts::new);
     }
+    spark = builder.getOrCreate();
+    // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
+    spark.sessionState();
     if (project.length > 1) { // as on the laptop, relative paths start beside the notebook
       Path directory = new Path(new File(project[1]).getAbsolutePath());
       FileSystem.getLocal(context.hadoopConfiguration()).setWorkingDirectory(directory);
@@ -129,6 +134,21 @@ public final class ConnectServer {
       lastBusyNanos = System.nanoTime();
     }
     Relay.sparkPort = SparkConnectService$.MODULE$.localPort();
+  }
+
+  private static void addCheckRule(
+      SparkSession.Builder builder,
+      Function1<SparkSession, Function1<LogicalPlan, BoxedUnit>> ruleOfSession) {
+    builder.withExtensions(
+        extensions -> {
+          extensions.injectCheckRule(ruleOfSession);
+          return BoxedUnit.UNIT;
+        });
+  }
+
+  /** Returns the session from which those of the clients derive. */
+  static SparkSession session() {
+    return spark;
   }
 
   /** Reports whether this build has what Sessions and StreamArtifacts use, and warns if not. */

@@ -25,7 +25,7 @@ final class StreamArtifacts extends AbstractFunction1<LogicalPlan, BoxedUnit> {
 
   private final SparkSession session;
 
-  private StreamArtifacts(SparkSession session) {
+  StreamArtifacts(SparkSession session) {
     this.session = session;
   }
 
@@ -33,12 +33,6 @@ final class StreamArtifacts extends AbstractFunction1<LogicalPlan, BoxedUnit> {
   static void checkInternals() throws NoSuchFieldException {
     Reflection.requireField(JobArtifactSet$.class, CURRENT_STATE, ThreadLocal.class);
     Reflection.requireMethods(ArtifactManager.class, "state");
-  }
-
-  static void install(SparkSession spark) {
-    ((org.apache.spark.sql.classic.SparkSession) spark)
-        .extensions()
-        .injectCheckRule(StreamArtifacts::new);
   }
 
   @Override
