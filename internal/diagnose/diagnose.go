@@ -117,7 +117,7 @@ func DriverWithoutException(l Logs) Finding {
 	f := Driver(l)
 	l = l.plain()
 	caught := lastTraceback(l.Stdout)
-	if caught == nil || jvmError(l.Stderr) != nil {
+	if caught == nil || jvmError(l.Stderr) != nil || crashSummary(l.Stdout) != "" {
 		return f
 	}
 	if last := textAfter(l.Stdout, caught[0]); last != "" {
@@ -148,6 +148,11 @@ func (f Finding) WithExitCode(code int, driver bool) Finding {
 	switch {
 	case code == exitOutOfMemory && loggedKind:
 		return f
+	case code == exitAborted && loggedKind: // -XX:+CrashOnOutOfMemoryError
+		return f
+	case code == exitAborted && f.Cause == implied.Cause:
+		implied.Quote = f.Quote
+		return implied
 	case code == exitOutOfMemory || signaled:
 		return implied
 	case f.Cause != "":

@@ -94,7 +94,7 @@ func TestExecutor_ExitCodeCompletesLog(t *testing.T) {
 		{56, "", `^` + DriverLost},
 		{57, "", `reaper`},
 		{58, "", `stalled`},
-		{134, "java.lang.ClassNotFoundException: Old", `^native code crashed; [^:]*$`},
+		{134, "java.lang.ClassNotFoundException: Old", `^the JVM crashed; [^:]*$`},
 		{137, "", `^something other than Hearth`},
 		{143, "0 ERROR CoarseGrainedExecutorBackend: RECEIVED SIGNAL TERM", `^something other than Hearth`},
 		{1, "0 ERROR Backend: Executor self-exiting due to : Driver a:1 disassociated! Shutting down.\n", `^` + DriverLost},

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,8 +37,8 @@ var (
 // fatalError returns the chain of errors that ended a JVM or its Python program. It has at least one element.
 func fatalError(l Logs) []string {
 	stdout, stderr := l.Stdout, l.Stderr
-	if i := strings.LastIndex(stdout, exitOnOutOfMemory); i >= 0 {
-		line, _, _ := strings.Cut(stdout[i:], "\n")
+	line := cmp.Or(exitOnOutOfMemory.FindString(stdout), crashSummary(stdout))
+	if line != "" {
 		return []string{line}
 	}
 	chain := reportedError(l)
@@ -48,12 +49,11 @@ func fatalError(l Logs) []string {
 	return chain
 }
 
-const (
-	// exitOnOutOfMemory is all that a JVM prints with -XX:+ExitOnOutOfMemoryError.
-	exitOnOutOfMemory = "Terminating due to java.lang.OutOfMemoryError"
-	// stoppingContext ends the message of Spark's Utils.tryOrStopSparkContext.
-	stoppingContext = ", stopping SparkContext\n"
-)
+// exitOnOutOfMemory matches what a JVM prints with -XX:+ExitOnOutOfMemoryError or -XX:+CrashOnOutOfMemoryError.
+var exitOnOutOfMemory = regexp.MustCompile(`(Terminating|Aborting) due to java\.lang\.OutOfMemoryError.*`)
+
+// stoppingContext ends the message of Spark's Utils.tryOrStopSparkContext.
+const stoppingContext = ", stopping SparkContext\n"
 
 var contextStopped = regexp.MustCompile(`SparkContext (was|has been) shut ?down|stopped SparkContext`)
 

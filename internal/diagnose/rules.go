@@ -262,9 +262,12 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		executor: "make it respond to interrupts, or raise spark.task.reaper.killTimeout",
 	},
 	{
-		codes:    []int{signalBase + 4, signalBase + 6, signalBase + 7, signalBase + 11}, // ILL, ABRT, BUS, SEGV
-		cause:    "native code crashed",
-		executor: "look for the library in stdout, and replace it",
+		// The frame shows where the JVM crashed, but not whose fault that is.
+		pattern:  regexp.MustCompile(`^` + crashPrefix + `(SIG[A-Z]+|Internal Error \().*`),
+		codes:    []int{signalBase + 4, exitAborted, signalBase + 7, signalBase + 11}, // ILL, ABRT, BUS, SEGV
+		cause:    "the JVM crashed",
+		executor: "to find out whether Hearth is at fault, set spark.executorEnv.HEARTH_STOCK_SPARK=true",
+		program:  "read its report in stdout",
 	},
 	{
 		codes:    []int{signalBase + 9, signalBase + 15}, // KILL, TERM
@@ -277,6 +280,8 @@ const (
 	exitOutOfMemory = 52
 	// signalBase plus a signal's number is the exit code with which shells and Java report the signal.
 	signalBase = 128
+	// exitAborted stands for SIGABRT, with which a JVM ends itself after it has reported a fatal error.
+	exitAborted = signalBase + 6
 )
 
 // builtinException returns the name of the common Python exception that f quotes, or "". Like Cause, the name is a

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -389,8 +390,11 @@ func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
 // already knows the cause, such as a memory limit, knownCause is set and the exit code is not interpreted.
 func (t *Table) sparkCause(e *executor, x supervisor.Exit, knownCause model.ReasonCode) (found diagnose.Finding) {
 	code := diagnose.SignalCode(x.Signal)
-	if x.Signal == 0 { // a JVM that is killed prints nothing, so any error in its log is older
+	switch syscall.Signal(x.Signal) { // after any other signal, a JVM prints nothing, so an error in its log is older
+	case 0:
 		found, code = t.SparkCause(e.ref), x.Code
+	case syscall.SIGABRT: // a JVM reports a crash, and then aborts
+		found = t.SparkCause(e.ref)
 	}
 	if knownCause != "" {
 		return found

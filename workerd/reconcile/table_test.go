@@ -55,7 +55,7 @@ func launchOf(r model.ExecutorRef) *wire.LaunchRequest {
 func TestTable_ExitCodeExplainsSilentSparkExecutor(t *testing.T) {
 	for want, x := range map[string]supervisor.Exit{
 		"^exit code 52: out of heap memory":                {Code: 52},
-		`^terminated by signal 6 \(SIGABRT\): native code`: {Code: -1, Signal: 6},
+		`^terminated by signal 6 \(SIGABRT\): the JVM crashed`: {Code: -1, Signal: 6},
 		"^killed when the host ran short of memory:[^:]*$": {Code: -1, Signal: 9, OOMKilled: true, OOMUsedMiB: 600},
 	} {
 		table, request := testTable(), launchOf(ref(0))
@@ -66,6 +66,21 @@ func TestTable_ExitCodeExplainsSilentSparkExecutor(t *testing.T) {
 		if got := table.pendingReport(ref(0)).Reason; !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestTable_ReasonQuotesTheReportOfACrashedJVM(t *testing.T) {
+	const report = "# A fatal error has been detected by the Java Runtime Environment:\n#\n#  SIGSEGV (0xb) at pc=0x1\n" +
+		"# Problematic frame:\n# V  [libjvm.so+0x1]\n"
+	table, request := testTable(), launchOf(ref(0))
+	table.SparkCause = func(model.ExecutorRef) diagnose.Finding { return diagnose.Executor(diagnose.Logs{Stdout: report}) }
+	request.Spec.Kind, request.Spec.Spark = model.KindSpark, &model.SparkSpec{}
+	table.Launch(request)
+	table.Exited(ref(0), 1, supervisor.Exit{Code: -1, Signal: 6})
+	const want = "terminated by signal 6 (SIGABRT): the JVM crashed; to find out whether Hearth is at fault, " +
+		"set spark.executorEnv.HEARTH_STOCK_SPARK=true: fatal error: SIGSEGV in V [libjvm.so+0x1]"
+	if got := table.pendingReport(ref(0)).Reason; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
