@@ -357,8 +357,7 @@ func workerSparkKeys(c *WorkerConfig) []key {
 			"file (mode 0600) with the shared spark.authenticate.secret; not needed with TLS and required tokens"),
 		{
 			section: "spark", name: "class_sharing",
-			usage: "start executors and drivers faster with a JVM class cache (CDS) and compiled PySpark; turn it " +
-				"off if a Java agent rewrites Spark's classes",
+			usage: "start executors and drivers faster with a JVM class cache (CDS) and compiled PySpark",
 			value: boolValue(&c.Spark.ClassSharing),
 		},
 		{

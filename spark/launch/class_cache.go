@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -26,21 +27,27 @@ func (in *Installation) allJars() string { return filepath.Join(in.Home, "jars",
 // ClassCacheName returns a file name for the installation's class cache (class data sharing), which changes
 // when Java or a jar does. It fails if JVMs cannot safely use a class cache.
 func (in *Installation) ClassCacheName() (string, error) {
-	dir := filepath.Dir(in.allJars())
-	entries, err := os.ReadDir(dir)
+	jars, err := in.jars()
 	if err != nil {
 		return "", err
 	}
-	files := []string{in.Java}
-	for _, e := range entries {
-		if filepath.Ext(e.Name()) == ".jar" {
-			files = append(files, filepath.Join(dir, e.Name()))
-		}
-	}
-	if err := in.checkShadowing(files[1:]); err != nil {
+	if err := in.checkShadowing(jars); err != nil {
 		return "", err
 	}
-	return in.nameAfter(files, ".jsa")
+	return in.nameAfter(append([]string{in.Java}, jars...), ".jsa")
+}
+
+// jars returns the paths that allJars stands for.
+func (in *Installation) jars() ([]string, error) {
+	dir := filepath.Dir(in.allJars())
+	entries, err := os.ReadDir(dir)
+	var jars []string
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".jar" {
+			jars = append(jars, filepath.Join(dir, e.Name()))
+		}
+	}
+	return jars, err
 }
 
 // nameAfter returns a file name that changes with the given files and with jvm.StartupFiles.
@@ -97,7 +104,7 @@ func (in *Installation) PrepareClassCache(dir string) error {
 // classes that it loaded. No application contributes to the class cache. It takes about a minute of CPU time, at the
 // lowest priority, and returns the path of a file in dir. configure is as for Load.
 func (in *Installation) CreateClassCache(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
-	const classes, cache = "classes.txt", "classes.jsa"
+	const classes, stubs, cache = "classes.txt", "stubs", "classes.jsa"
 	// The site's configuration could make the job contact a metastore or write an event log.
 	env := maps.Clone(in.Env)
 	maps.Copy(env, Env{
@@ -107,22 +114,31 @@ func (in *Installation) CreateClassCache(ctx context.Context, dir string, config
 	delete(env, "PYSPARK_DRIVER_PYTHON") // it may name a notebook server
 	env["TMPDIR"] = dir
 	env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf(`%s -Djava.io.tmpdir="%s"`, env["JAVA_TOOL_OPTIONS"], dir)
-	for _, argv := range [][]string{
-		{
-			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
-			"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-			"--driver-class-path", jvm.AgentJarName, "--class", jvm.Training, "spark-internal", "a", "b",
-		},
-		{
-			in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-Djava.security.properties=" + jvm.UnsignedJars,
-			"-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + cache,
-		},
-		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"},
-			classCacheOptions(cache), []string{"-version"}),
-	} {
-		if err := runNice(ctx, argv, env, dir, configure); err != nil {
-			return "", err
-		}
+	train := []string{
+		filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
+		"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
+		"--driver-class-path", jvm.AgentJarName, "--class", jvm.Training, "spark-internal", "a", "b",
+	}
+	if err := runNice(ctx, train, env, dir, configure); err != nil {
+		return "", err
+	}
+	if err := in.excludeUnsafeClasses(dir, classes, stubs); err != nil {
+		return "", err
+	}
+	// The class path starts with an empty entry, which stands for the working directory. Unlike an entry that names
+	// the directory, it does not become part of the class path that the cache requires of its users.
+	dump := []string{
+		in.Java, "-Xmx1g", "-cp", ":" + in.allJars(), "-Xshare:dump",
+		"-Djava.security.properties=../" + jvm.UnsignedJars,
+		"-XX:SharedClassListFile=../" + classes, "-XX:SharedArchiveFile=../" + cache,
+	}
+	if err := runNice(ctx, dump, env, filepath.Join(dir, stubs), configure); err != nil {
+		return "", err
+	}
+	check := slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"},
+		classCacheOptions(cache), []string{"-version"})
+	if err := runNice(ctx, check, env, dir, configure); err != nil {
+		return "", err
 	}
 	return filepath.Join(dir, cache), nil
 }
@@ -145,11 +161,15 @@ func classCacheOptions(path string) []string {
 	return []string{"-XX:SharedArchiveFile=" + path, "-Xlog:cds*=off"}
 }
 
-// canShareClasses reports whether a JVM can use the installation's class cache.
-func canShareClasses(j jvmSpec, siteOptions []string) bool {
+// rulesOutClassCache matches the options that load an agent, that set up class data sharing or class loading
+// differently, and files that could hold some. Few people run agents on a JVM with such a cache, so JVMs have had
+// bugs there.
+var rulesOutClassCache = regexp.MustCompile(optionStart +
+	`(-javaagent:|-agentlib:|-agentpath:|-Xrun|-Xshare|-XX:[+-]?\w*(Archive|AOT)|-Djava\.system\.class\.loader=)|` +
+	optionsFile)
+
+// canShareClasses reports whether a JVM can use the installation's class cache. chosen is as for heapOptions.
+func canShareClasses(j jvmSpec, chosen []string) bool {
 	return len(j.classPath) == 0 && j.configuredHeapMiB() <= maxClassCacheHeapMiB &&
-		!slices.ContainsFunc(slices.Concat(siteOptions, j.options), func(opt string) bool {
-			cacheOption := strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")
-			return strings.HasPrefix(opt, "-Xshare") || cacheOption
-		})
+		!slices.ContainsFunc(chosen, rulesOutClassCache.MatchString)
 }

@@ -25,11 +25,11 @@ const heapBytesVar = "_HEARTH_HEAP_BYTES"
 const poolOption = "-Dspark.testing.memory=${env:" + heapBytesVar + "}"
 
 // tunesHeap matches the options that size the heap or replace the default collector, and files that could hold some.
-var tunesHeap = regexp.MustCompile(`-Xm[snx]|(^|\s)@|-XX:\+?(` +
+var tunesHeap = regexp.MustCompile(`-Xm[snx]|-XX:\+?(` +
 	`Use(Serial|Parallel|ParallelOld|ConcMarkSweep|Z|Shenandoah|Epsilon)GC|` +
 	`(Initial|Min|Max|SoftMax)HeapSize|InitialRAM|(Min|Max)HeapFreeRatio|GCTimeRatio|` +
 	`(Max)?NewSize|NewRatio|G1(Max)?NewSizePercent|` +
-	`AggressiveHeap|AlwaysPreTouch|UseLargePages|Flags=|VMOptionsFile=)`)
+	`AggressiveHeap|AlwaysPreTouch|UseLargePages)|` + optionsFile)
 
 // heapOptions size the heap. chosen holds the options of the application and the installation. If they tune the
 // heap, it gets only its configured size. heapOptions adds heapBytesVar to j.env.

@@ -51,14 +51,14 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 		return nil, err
 	}
 	argv := slices.Concat([]string{java, j.agentOption()}, tempOptions(paths.TempDir), j.defaults, siteOptions)
+	fromEnv := []string{env["JAVA_TOOL_OPTIONS"], env["JDK_JAVA_OPTIONS"], env["_JAVA_OPTIONS"]}
+	chosen := slices.Concat(siteOptions, j.options, fromEnv)
 	first := j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
-	if paths.ClassCache != "" && sameSetup && canShareClasses(j, siteOptions) {
+	if paths.ClassCache != "" && sameSetup && canShareClasses(j, chosen) {
 		argv, first = append(argv, classCacheOptions(paths.ClassCache)...), []string{in.allJars()}
 	}
 	classPath := in.classPath(first, env)
-	fromEnv := []string{env["JAVA_TOOL_OPTIONS"], env["JDK_JAVA_OPTIONS"], env["_JAVA_OPTIONS"]}
-	chosen := slices.Concat(siteOptions, j.options, fromEnv)
 	return slices.Concat(argv, []string{"-cp", classPath}, j.heapOptions(chosen), jitOptions(chosen), j.options), nil
 }
 
@@ -78,8 +78,15 @@ func (j jvmSpec) agentOption() string {
 	return jvm.AgentOption(jvm.AgentJarName, features...)
 }
 
+const (
+	// optionStart matches what precedes a JVM option, also within a variable such as JDK_JAVA_OPTIONS.
+	optionStart = `(^|\s)["']?`
+	// optionsFile matches the options that name a file with more options, which Hearth does not read.
+	optionsFile = optionStart + `(@|-XX:Flags=|-XX:VMOptionsFile=)`
+)
+
 // tunesJIT matches the options that decide when HotSpot compiles a method, and files that could hold some.
-var tunesJIT = regexp.MustCompile(`-XX:[+-]?(Tier|CompileThreshold|CompilationMode|Flags=|VMOptionsFile=)|(^|\s)@`)
+var tunesJIT = regexp.MustCompile(`-XX:[+-]?(Tier|CompileThreshold|CompilationMode)|` + optionsFile)
 
 // jitOptions make HotSpot's optimizing compiler wait 20 times longer, unless the chosen options tune it. It would
 // spend about half of a new JVM's CPU time, mostly on code that only starts Spark and plans queries.

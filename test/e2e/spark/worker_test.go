@@ -344,6 +344,46 @@ func wantFewUncachedClasses(t *testing.T, c *e2e.Cluster, worker *e2e.Node) {
 	}
 }
 
+// wantSafeInstrumentation runs a job with Flight Recorder on the worker with the label sharing=on. The executor
+// records from its start. The driver starts to record later, which no check of its options could foresee.
+func wantSafeInstrumentation(t *testing.T, c *e2e.Cluster, worker *e2e.Node) {
+	t.Helper()
+	script := writeScript(t, "recorded.py", `
+from pyspark.sql import SparkSession
+
+spark = SparkSession.builder.getOrCreate()
+jvm = spark._jvm
+jvm.jdk.jfr.Recording().start()
+# Only some jobs need this generated class, so ask for it.
+try:
+    jvm.java.lang.Class.forName("java.lang.invoke.BoundMethodHandle$Species_LI")
+except Exception as e:
+    assert "ClassNotFoundException" in str(e), e
+assert spark.range(100).selectExpr("id % 7").distinct().count() == 7
+`)
+	const logClasses = "-Xlog:class+load:file=recorded.log"
+	job := e2e.StartLogged(t, "recorded job", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--wait", "--total-executor-cores", "1",
+		"-c", "spark.ui.enabled=false", "-c", "spark.sql.shuffle.partitions=1",
+		"-c", "spark.hearth.driver.require=sharing=on", "-c", "spark.executorEnv.HEARTH_REQUIRE=sharing=on",
+		"-c", "spark.driver.extraJavaOptions="+logClasses, "-c", "spark.executor.extraJavaOptions=-XX:StartFlightRecording "+logClasses, script)
+	job.Succeed(t)
+	logs := e2e.Glob(t, c.DataDir(worker), "work/*/*/recorded.log")
+	if len(logs) != 2 {
+		t.Fatalf("got the logs %q, want those of a driver and one executor", logs)
+	}
+	// ASM is compiled for Java 5. Whether its cached classes crash a JVM depends on when the recording starts.
+	cachedASM := regexp.MustCompile(`org\.apache\.xbean\.\S+ source: shared objects file`)
+	for _, log := range logs {
+		loaded := e2e.ReadText(t, log)
+		if !strings.Contains(loaded, "org.apache.spark.SparkEnv source: shared objects file") {
+			t.Errorf("%s: the JVM did not use the class cache", log)
+		}
+		if class := cachedASM.FindString(loaded); class != "" {
+			t.Errorf("%s: got %q, want no old class in the cache", log, class)
+		}
+	}
+}
+
 func TestSparkResources_ClassSharing(t *testing.T) {
 	t.Setenv("PATH", filepath.Dir(fakeNice(t, t.TempDir()))+":"+os.Getenv("PATH"))
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
@@ -373,6 +413,7 @@ func TestSparkResources_ClassSharing(t *testing.T) {
 		d.Finish(t, c)
 
 		wantFewUncachedClasses(t, c, sharing)
+		wantSafeInstrumentation(t, c, sharing)
 
 		// Drivers share classes too. An archive that cannot be used only costs speed, and prints nothing.
 		archive := e2e.Glob(t, c.DataDir(sharing), "work/spark-cds/*.jsa")[0]
