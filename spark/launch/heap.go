@@ -25,7 +25,7 @@ const heapBytesVar = "_HEARTH_HEAP_BYTES"
 const poolOption = "-Dspark.testing.memory=${env:" + heapBytesVar + "}"
 
 // tunesHeap matches the options that size the heap or replace the default collector, and files that could hold some.
-var tunesHeap = regexp.MustCompile(`-Xm[snx]|-XX:\+?(` +
+var tunesHeap = regexp.MustCompile(`-Xm([snx]|inf|axf)|-XX:\+?(` +
 	`Use(Serial|Parallel|ParallelOld|ConcMarkSweep|Z|Shenandoah|Epsilon)GC|` +
 	`(Initial|Min|Max|SoftMax)HeapSize|InitialRAM|(Min|Max)HeapFreeRatio|GCTimeRatio|` +
 	`(Max)?NewSize|NewRatio|G1(Max)?NewSizePercent|` +

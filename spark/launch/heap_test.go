@@ -60,7 +60,10 @@ func TestProcess_ChosenHeapOptionsKeepTheHeapFixed(t *testing.T) {
 		{option: "-XX:+AlwaysPreTouch"},
 		{option: "-XX:NewRatio=3"},
 		{option: "-XX:MaxHeapFreeRatio=70"},
+		{option: "-Xminf0.4"}, // above Hearth's MaxHeapFreeRatio, with which the JVM would not start
+		{option: "-Xmaxf0.05"},
 		{option: "@options"},
+		{variable: `JDK_JAVA_OPTIONS="@my options"`},
 		{variable: "_JAVA_OPTIONS=-Xmx512m"},
 		{variable: "JAVA_TOOL_OPTIONS=-Da -XX:+UseSerialGC"},
 		{site: "-XX:GCTimeRatio=9"},
