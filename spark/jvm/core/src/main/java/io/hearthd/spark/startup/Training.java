@@ -1,5 +1,6 @@
 package io.hearthd.spark.startup;
 
+import io.hearthd.spark.Release;
 import java.io.File;
 import java.io.IOException;
 import java.util.Arrays;
@@ -58,12 +59,21 @@ public final class Training {
     if (!spark.version().startsWith("3.")) { // whose Connect server would ignore the token
       trainConnect(spark.sparkContext());
     }
+    loadInternals();
     for (String entry : System.getProperty("java.class.path").split(File.pathSeparator)) {
       if (entry.endsWith(".jar") && new File(entry).isFile()) {
         loadPackages(entry);
       }
     }
     System.exit(0);
+  }
+
+  /** Loads the classes that every driver's check of the release needs. */
+  private static void loadInternals() {
+    String problem = Release.problem();
+    if (problem != null) {
+      System.err.println(problem);
+    }
   }
 
   /** Loads the classes of PACKAGES that a jar has, without initializing them. */
