@@ -4,10 +4,11 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
-// sizeExecutors is submit.SizeExecutors for the current cluster.
+// sizeExecutors is submit.SizeExecutors for the current cluster. For stock Spark, summary says what the job loses.
 func sizeExecutors(v *fsm.View, spec *model.JobSpec, user string) (summary string, err error) {
 	return sizeExecutorsOn(SizingSite, v, spec, user)
 }
@@ -16,6 +17,9 @@ func sizeExecutors(v *fsm.View, spec *model.JobSpec, user string) (summary strin
 type siteFunc func(*fsm.View, model.Tenant) sizing.Site
 
 func sizeExecutorsOn(siteOf siteFunc, v *fsm.View, spec *model.JobSpec, user string) (summary string, err error) {
+	if spec.SparkSubmit && sparkconf.IsStock(spec.SparkProperties) {
+		return sparkconf.StockClusterNotice, nil
+	}
 	if !spec.SparkSubmit || !ChoosesExecutorSize(v) {
 		return "", nil
 	}

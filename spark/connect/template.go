@@ -49,12 +49,9 @@ type Site struct {
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-func (t Template) defaultProperties(policy model.SchedulingPolicy) map[string]string {
+func (t Template) defaultProperties(policy model.SchedulingPolicy, stock bool) map[string]string {
 	props := map[string]string{
 		"spark.app.name": "Spark Connect",
-
-		"spark.dynamicAllocation.enabled":          "true",
-		"spark.dynamicAllocation.initialExecutors": "1", // starts while the first query is planned
 
 		// Spark's default of one hour must not cut a longer idle timeout short.
 		"spark.connect.session.manager.defaultSessionTimeout": milliseconds(max(t.IdleTimeout, time.Hour)) + "ms",
@@ -62,7 +59,12 @@ func (t Template) defaultProperties(policy model.SchedulingPolicy) map[string]st
 		"spark.sql.artifact.isolation.enabled":                "true",
 		"spark.sql.artifact.isolation.alwaysApplyClassloader": "true",
 	}
-	if policy != model.PolicyFair { // which chooses the size from the workers
+	if stock {
+		return props
+	}
+	props["spark.dynamicAllocation.enabled"] = "true"
+	props["spark.dynamicAllocation.initialExecutors"] = "1" // starts while the first query is planned
+	if policy != model.PolicyFair {                         // which chooses the size from the workers
 		props["spark.executor.cores"] = "1" // unset, each executor would take a whole worker
 		// Dynamic allocation is Hearth's choice here too, so the server needs the plugin that adapts it.
 		sizing.Defaults{}.Write(props)
@@ -90,7 +92,8 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if err := checkProperties(sparkconf.Merge(props, own)); err != nil {
 		return model.JobSpec{}, err
 	}
-	all := t.defaultProperties(site.Settings.Policy)
+	stock := sparkconf.IsStock(sparkconf.Merge(site.Settings.SparkDefaults, props, own))
+	all := t.defaultProperties(site.Settings.Policy, stock)
 	all[submit.QueueProperty] = queueOf(user, site.Settings)
 	maps.Copy(all, site.Settings.SparkDefaults)
 	if version := all[submit.VersionProperty]; version == "" || release.Compare(version, oldestSeries) < 0 {

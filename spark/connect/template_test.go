@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -27,6 +28,17 @@ func TestTemplate_UserOverridesOperator(t *testing.T) {
 	if err != nil || spec.Profile.MemoryMiB != 3072+384 || spec.ExecutorProfile.Cores != 4 || spec.Supervise ||
 		!slices.Contains(spec.Command.Env, "PYSPARK_PYTHON=/env/python") {
 		t.Errorf("got %d MiB, executors %+v, supervise %t, %q, error %v", spec.Profile.MemoryMiB, spec.ExecutorProfile, spec.Supervise, spec.Command.Env, err)
+	}
+}
+
+func TestTemplate_StockServerAllocatesAsOnStandalone(t *testing.T) {
+	site := siteWith("4.0.1")
+	site.Settings.SparkDefaults = map[string]string{sparkconf.Stock: "true"}
+	for want, own := range map[string]map[string]string{"": nil, "true1": {sparkconf.Stock: "false"}} {
+		spec, err := Template{}.Spec("ann", own, site)
+		if got := spec.SparkProperties[sizing.DynamicProperty] + spec.SparkProperties[sizing.CoresProperty]; err != nil || got != want {
+			t.Errorf("%v: got dynamic allocation and cores %q, error %v; want %q", own, got, err, want)
+		}
 	}
 }
 

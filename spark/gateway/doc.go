@@ -1,4 +1,4 @@
-// Package gateway lets unmodified Spark drivers use a Hearth cluster as their Standalone master.
+// Package gateway lets Spark's own drivers use a Hearth cluster as their Standalone master.
 //
 // Every master runs a Gateway, which is a client of the leader. It translates a driver's
 // registration into an application and holds that application's driver session on the driver's

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -46,6 +47,10 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 	g.tasks.Go(func() {
 		spec := spec // other goroutines read the original
 		spec.Require = g.executorLabels(ctx, c, m, spec.Require)
+		if g.isStockByDefault(m, cmp.Or(model.SparkCredential(c.token()), attempt)) {
+			spec = spec.Clone()
+			makeStock(&spec)
+		}
 		spec = g.withSize(ctx, c, m, spec, attempt)
 		if err := g.register(ctx, c, spec, attempt); err != nil && ctx.Err() == nil {
 			g.reject(c, frame.Frame{Type: frame.OneWay}, err)
@@ -180,6 +185,12 @@ func (s *settings) set(spec *model.JobSpec, name, value string) (err error) {
 		// specOf reads these.
 	case sizing.Variable:
 		_, err = sizing.ParseDefaults(value)
+	case sparkconf.StockVar:
+		var stock bool
+		stock, err = sparkconf.ParseStock(value)
+		if stock {
+			makeStock(spec)
+		}
 	case "HEARTH_SPARK_VERSION":
 		s.version = value
 	case model.SparkSecretsVar:
@@ -209,7 +220,7 @@ func (s *settings) set(spec *model.JobSpec, name, value string) (err error) {
 		err = errors.New("unknown setting: use HEARTH_ followed by " +
 			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, " +
 			"OVERHEAD_FACTOR, MIN_OVERHEAD, KILL_GRACE, NOTIFY, " +
-			"SECRETS, REQUIREMENTS, PYTHON or SPARK_VERSION")
+			"SECRETS, REQUIREMENTS, PYTHON, SPARK_VERSION or STOCK_SPARK")
 	}
 	return err
 }

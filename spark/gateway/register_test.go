@@ -52,6 +52,7 @@ func TestSpecOf_RejectsBadSettings(t *testing.T) {
 	for _, tc := range []struct{ name, value, want string }{
 		{"HEARTH_NOTIFY", "oncall", "hearth spark submit"},
 		{"HEARTH_QUEU", "nightly", "spark.executorEnv.HEARTH_QUEU: unknown setting"},
+		{"HEARTH_STOCK_SPARK", "1", "must be true or false"},
 		{"HEARTH_REQUIRE", "ssd", "want NAME=VALUE"},
 		{"HEARTH_MIN_EXECUTORS", "two", "must be an integer"},
 		{"HEARTH_KILL_GRACE", "30", "must be a duration"},

@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // configTimeout is how long a registration waits for the driver's properties. The driver repeats it after 20 s.
@@ -19,7 +20,7 @@ const configTimeout = 10 * time.Second
 func (g *Gateway) withSize(
 	ctx context.Context, c *conn, m message.RegisterApplication, spec model.JobSpec, attempt string,
 ) model.JobSpec {
-	if !g.cfg.ChoosesSize() {
+	if !g.cfg.ChoosesSize() || sparkconf.HasStockVar(spec.Command.Env) {
 		return spec
 	}
 	site := g.cfg.Site(model.Tenant{Queue: spec.QueueName(), User: g.tenantUser(ctx, c, spec, attempt)})

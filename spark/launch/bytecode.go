@@ -64,7 +64,11 @@ const NoExceptionFile = ".hearth-no-exception"
 
 // setPythonPath surrounds the PYTHONPATH of a process with Hearth's entries. The first two find a project that Spark
 // extracts later: that of a Connect session, in whose directory its Python starts, or else that of the job.
-func (in *Installation) setPythonPath(env Env, paths Paths) {
+func (in *Installation) setPythonPath(j jvmSpec, paths Paths) {
+	env := j.env
+	if j.stock {
+		paths.Bytecode = ""
+	}
 	own, ok := env["PYTHONPATH"]
 	if !ok {
 		own = in.Env["PYTHONPATH"]

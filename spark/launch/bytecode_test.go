@@ -82,7 +82,7 @@ func TestBytecode_ReportsWhetherAnExceptionEndedTheDriver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in.setPythonPath(env, Paths{Bytecode: cache})
+	in.setPythonPath(jvmSpec{env: env}, Paths{Bytecode: cache})
 	for program, want := range map[string]bool{
 		"os.chdir('/'); 1/0":                    false,
 		"sys.excepthook = print; 1/0":           false,

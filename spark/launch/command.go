@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/jvm"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -87,7 +88,6 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	if err != nil {
 		return Process{}, err
 	}
-	in.setPythonPath(p.Env, paths)
 	p.Files = append(slices.Clip(p.Files), jvm.Jar(), jvm.PythonClient())
 	p.Env["SPARK_HOME"] = in.Home
 	in.nameHost(p.Env, node)
@@ -111,9 +111,16 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	}
 	j := jvmSpec{
 		classPath: spec.ClassPath, libraryPath: spec.LibraryPath, env: ParseEnv(o.Spec.Command.Env),
-		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, fullHeapMiB: o.FullHeapMiB, isExecutor: true,
+		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, fullHeapMiB: o.FullHeapMiB,
+		stock: sparkconf.HasStockVar(o.Spec.Command.Env),
 	}
-	j.defaults = migrationOptions()
+	if !j.stock {
+		j.defaults = migrationOptions()
+	}
+	j.features = []jvm.Feature{jvm.Codecs}
+	if o.Spec.MergedInto != "" { // only a cluster-mode driver serves its directory
+		j.features = append(j.features, jvm.Files)
+	}
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	secret := node.SecretOf(o)
 	if secret != "" {
@@ -131,6 +138,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	if err != nil {
 		return Process{}, err
 	}
+	in.setPythonPath(j, paths)
 	argv = append(append(argv, spec.MainClass), executorArgs(o, node)...)
 	if node.Bind != node.Host {
 		argv = append(argv, "--bind-address", node.Bind)

@@ -28,9 +28,15 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if err != nil {
 		return Process{}, err
 	}
-	j := jvmSpec{heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, authenticates: node.SecretOf(o) != ""}
+	j := jvmSpec{
+		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, authenticates: node.SecretOf(o) != "",
+		features: []jvm.Feature{jvm.Codecs}, stock: sparkconf.IsStock(props), needsJar: true,
+	}
 	p := Process{Inputs: driverPaths(props, submit[1:])}
 	j.env, p.Warnings = driverEnv(o.Spec.Command.Env, paths)
+	if j.stock && !sparkconf.IsStock(submitted) { // the submission could not say so
+		p.Warnings = append(p.Warnings, stockWorkerWarning)
+	}
 	reviseExecutorEnv(props, ParseEnv(o.Spec.Command.Env), j.env)
 	if o.Spec.Python != nil {
 		const python = sparkconf.PythonInPath
@@ -48,20 +54,29 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" {
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	}
-	// Spark does not create the directory.
-	files = append(files, model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600})
-	j.allocates = props[sizing.Property] != "" // otherwise Hearth has not departed from Standalone
-	j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
+	if !j.stock {
+		j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
+		// Spark does not create the directory.
+		files = append(files, model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600})
+	}
+	if props[sizing.Property] != "" { // otherwise Hearth has not departed from Standalone
+		j.features = append(j.features, jvm.Allocation)
+	}
 	j.limitProcessors(props[limitDriverProcessors], o.Cores)
 	p.Argv, err = in.driverCommand(j, props, submit[1:], paths)
 	if err != nil {
 		return Process{}, err
 	}
+	in.setPythonPath(j, paths)
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) })
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
 	p.Env, p.Files = j.env, files
 	return p, nil
 }
+
+// stockWorkerWarning is shorter than sparkconf.StockClusterNotice, because the worker cuts a warning at 200 characters.
+const stockWorkerWarning = "this worker's " + sparkconf.DefaultsFile + " sets " + sparkconf.StockVar + ", so this " +
+	"job does without Hearth's relative paths across hosts, event log, executor size and dynamic allocation"
 
 // reviseExecutorEnv handles the submitted variables that props repeat for the executors. It drops those that driverEnv
 // has not kept. It masks the others in the Spark UI and the event log, which more people can read than the submission.
@@ -123,12 +138,8 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) || key == "spark.remote" })
 	props["spark.driver.host"], props["spark.driver.bindAddress"] = cmp.Or(node.DriverHost, node.Host), node.Bind
 	submitted := maps.Clone(o.Spec.SparkProperties)
-	if text := submitted[sizing.Property]; text != "" {
-		defaults, err := sizing.ParseDefaults(text)
-		if err != nil {
-			return nil, err
-		}
-		defaults.YieldTo(in.withSizeVariables(props, o), submitted)
+	if err := in.reviseDefaults(submitted, props, o); err != nil {
+		return nil, err
 	}
 	props = sparkconf.Merge(props, submitted)
 
@@ -170,6 +181,27 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 		props[sparkconf.SASLFallback] = cmp.Or(props[sparkconf.SASLFallback], "false")
 	}
 	return props, nil
+}
+
+// reviseDefaults removes from submitted those of Hearth's defaults that the worker's own properties override. The
+// leader has chosen them without knowing those.
+func (in *Installation) reviseDefaults(submitted, own map[string]string, o *wire.LaunchRequest) error {
+	defaults, err := sizing.ParseDefaults(submitted[sizing.Property])
+	if err != nil {
+		return err
+	}
+	merged := sparkconf.Merge(own, submitted)
+	if err := sparkconf.CheckStock(merged); err != nil { // the masters have checked a submitted value
+		return fmt.Errorf("%s: %w", filepath.Join(in.Env["SPARK_CONF_DIR"], sparkconf.DefaultsFile), err)
+	}
+	switch {
+	case sparkconf.IsStock(merged):
+		defaults.Withdraw(submitted)
+		sparkconf.RemoveDefaultShuffleService(submitted)
+	case submitted[sizing.Property] != "":
+		defaults.YieldTo(in.withSizeVariables(own, o), submitted)
+	}
+	return nil
 }
 
 // withSizeVariables returns props with the variables that SparkSubmit reads in place of missing properties.

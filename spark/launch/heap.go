@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 )
 
 // A heap may borrow idle memory, so that one skewed key does not kill a job on an almost empty host (ADR 0031).
@@ -32,17 +31,12 @@ var tunesHeap = regexp.MustCompile(`-Xm([snx]|inf|axf)|-XX:\+?(` +
 	`AggressiveHeap|AlwaysPreTouch|UseLargePages)|` + optionsFile)
 
 // heapOptions size the heap. chosen holds the options of the application and the installation. If they tune the
-// heap, it gets only its configured size. heapOptions adds heapBytesVar to j.env.
+// heap, it gets only its configured size.
 func (j jvmSpec) heapOptions(chosen []string) []string {
-	j.env[heapBytesVar] = strconv.FormatInt(j.heapMiB<<20, 10) // also for a fixed heap, whose driver may borrow
 	ceilingMiB := j.heapCeilingMiB()
 	exceedsHost := j.heapLimitMiB > 0 && j.heapMiB >= j.heapLimitMiB // the JVM could not commit such an -Xms
 	if ceilingMiB <= j.heapMiB || exceedsHost || slices.ContainsFunc(chosen, tunesHeap.MatchString) {
-		options := []string{fmt.Sprintf("-Xmx%dM", j.configuredHeapMiB())}
-		if j.heapMiB < j.configuredHeapMiB() {
-			options = append(options, poolOption)
-		}
-		return options
+		return j.fixedHeapOptions()
 	}
 	return []string{
 		fmt.Sprintf("-Xmx%dM", ceilingMiB),
@@ -54,6 +48,15 @@ func (j jvmSpec) heapOptions(chosen []string) []string {
 		// Return borrowed memory soon after the data is gone.
 		"-XX:MinHeapFreeRatio=10", "-XX:MaxHeapFreeRatio=30",
 	}
+}
+
+// fixedHeapOptions give the heap its configured size.
+func (j jvmSpec) fixedHeapOptions() []string {
+	options := []string{fmt.Sprintf("-Xmx%dM", j.configuredHeapMiB())}
+	if j.heapMiB < j.configuredHeapMiB() {
+		options = append(options, poolOption)
+	}
+	return options
 }
 
 // youngMiB bounds the young generation. With -Xms, G1 soon fills whatever it is allowed, even if little data is live,

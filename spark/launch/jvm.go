@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/spark/jvm"
@@ -27,8 +28,12 @@ type jvmSpec struct {
 	env                             Env      // on top of Installation.Env
 	defaults                        []string // options that the java-opts file and options override
 	authenticates                   bool     // the process has a Spark secret
-	isExecutor                      bool
-	allocates                       bool // the driver gets jvm.Allocation
+	// features are those of the agent, apart from the guard.
+	features []jvm.Feature
+	// stock is set by sparkconf.Stock. The JVM then gets none of the features, and neither tuning nor caches.
+	stock bool
+	// needsJar is set if the main class is Hearth's.
+	needsJar bool
 }
 
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
@@ -39,6 +44,8 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 		dirs := slices.Concat(j.libraryPath, []string{j.env[name], in.Env[name]})
 		j.env[name] = strings.Join(slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" }), ":")
 	}
+	// An executor with a fixed heap needs it too, even a stock one, because its driver may have poolOption.
+	j.env[heapBytesVar] = strconv.FormatInt(j.heapMiB<<20, 10)
 	env := maps.Clone(in.Env)
 	maps.Copy(env, j.env)
 	java := in.Java
@@ -50,7 +57,15 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	argv := slices.Concat([]string{java, j.agentOption()}, tempOptions(paths.TempDir), j.defaults, siteOptions)
+	agent := j.agentOptions()
+	argv := slices.Concat([]string{java}, agent, tempOptions(paths.TempDir), j.defaults, siteOptions)
+	if j.stock {
+		classPath := in.classPath(j.classPath, env)
+		if j.needsJar && agent == nil { // the JVM appends an agent's jar by itself
+			classPath += ":" + jvm.AgentJarName
+		}
+		return slices.Concat(argv, []string{"-cp", classPath}, j.fixedHeapOptions(), j.options), nil
+	}
 	fromEnv := []string{env["JAVA_TOOL_OPTIONS"], env["JDK_JAVA_OPTIONS"], env["_JAVA_OPTIONS"]}
 	chosen := slices.Concat(siteOptions, j.options, fromEnv)
 	first := j.classPath
@@ -62,20 +77,20 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	return slices.Concat(argv, []string{"-cp", classPath}, j.heapOptions(chosen), jitOptions(chosen), j.options), nil
 }
 
-// agentOption loads the agent from the working directory. Without authentication it has nothing to guard, and
-// must not refuse a release that it does not know.
-func (j jvmSpec) agentOption() string {
-	features := []jvm.Feature{jvm.Codecs}
-	if j.authenticates {
-		features = []jvm.Feature{jvm.Guard, jvm.Codecs}
+// agentOptions load the agent from the working directory, if it has anything to do. Without authentication it has
+// nothing to guard, and must not refuse a release that it does not know.
+func (j jvmSpec) agentOptions() []string {
+	var features []jvm.Feature
+	if j.authenticates { // also for stock Spark, because the guard protects other users too
+		features = append(features, jvm.Guard)
 	}
-	if j.isExecutor {
-		features = append(features, jvm.Files)
+	if !j.stock {
+		features = append(features, j.features...)
 	}
-	if j.allocates {
-		features = append(features, jvm.Allocation)
+	if len(features) == 0 {
+		return nil
 	}
-	return jvm.AgentOption(jvm.AgentJarName, features...)
+	return []string{jvm.AgentOption(jvm.AgentJarName, features...)}
 }
 
 const (

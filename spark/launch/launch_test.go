@@ -161,6 +161,7 @@ func TestProcess_ChosenJITOptionsWin(t *testing.T) {
 func TestProcess_Executor(t *testing.T) {
 	const app = "app-20261130061500-0001"
 	o := &wire.LaunchRequest{Ref: model.ExecutorRef{Job: app, Executor: 7}, Cores: 2, MemoryMiB: 984, OverheadMiB: 384, Profile: 1, Spec: wire.LaunchSpec{
+		MergedInto: "driver-20261130061500-0001",
 		Spark: &model.SparkSpec{
 			MainClass: "Backend", ClassPath: []string{"/x.jar"}, LibraryPath: []string{"/lib"},
 			JavaOpts: []string{"-Dlog={{APP_ID}}-{{EXECUTOR_ID}}", "-Dspark.authenticate.secret=old"},

@@ -3,6 +3,7 @@ package sizing
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -126,6 +127,14 @@ func (d Defaults) YieldTo(installation, props map[string]string) {
 		delete(props, DynamicProperty)
 	}
 	props[Property] = d.String()
+}
+
+// Withdraw removes all of d's values from props, which must hold the result of d.Write.
+func (d Defaults) Withdraw(props map[string]string) {
+	written := map[string]string{}
+	d.Write(written)
+	maps.DeleteFunc(props, func(name, value string) bool { return value != "" && written[name] == value })
+	delete(props, Property)
 }
 
 // Describe says in one line what executors of the given size get, and which of it is d's. It returns "" if nothing is.

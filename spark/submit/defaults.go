@@ -56,7 +56,7 @@ func MarkDefaultSecrets(spec *model.JobSpec, own map[string]string) {
 // masters' addresses, unless masters is empty, and the workers' shuffle service, if Hearth has chosen to use it.
 // Errors are those of Spec, and leave spec unchanged.
 func Refresh(spec *model.JobSpec, defaults map[string]string, masters []string, workers release.Workers) error {
-	usesShuffleService := spec.SparkProperties[shuffleRequireProperty] != ""
+	usesShuffleService := spec.SparkProperties[sparkconf.ShuffleRequire] != ""
 	if spec.OwnSettings != nil {
 		fresh, err := withCurrentDefaults(*spec, defaults)
 		if err != nil {

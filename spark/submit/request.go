@@ -127,7 +127,8 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
 	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), r.readMaxRuntime(&spec),
-		r.readRecurring(&spec), r.readSecrets(&spec), checkNoCredentials(argv, props)); err != nil {
+		r.readRecurring(&spec), r.readSecrets(&spec), sparkconf.CheckStock(props),
+		checkNoCredentials(argv, props)); err != nil {
 		return model.JobSpec{}, err
 	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")

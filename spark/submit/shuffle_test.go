@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
@@ -21,18 +22,21 @@ func TestWithShuffleService_NeedsAllEligibleWorkers(t *testing.T) {
 		{"", props{VersionProperty: "4.0"}, "true,7000,7000"},
 		{"", props{executorRequireProperty: "zone=a"}, "true,7000,7000"},
 		{"7000", props{VersionProperty: "4.3"}, ",,"},
-		{"7000", props{shuffleProperty: "false"}, "false,,"},
-		{"", props{shuffleProperty: "true"}, "true,,"},
-		{"7000", props{shufflePortProperty: "1"}, ",1,"},
+		{"7000", props{sparkconf.ShuffleService: "false"}, "false,,"},
+		{"", props{sparkconf.ShuffleService: "true"}, "true,,"},
+		{"7000", props{sparkconf.ShufflePort: "1"}, ",1,"},
+		{"7000", props{sparkconf.Stock: "true"}, ",,"},
+		{"7000", props{sparkconf.Stock: "false"}, "true,7000,7000"},
+		{"7000", props{sparkconf.Stock: "true", sparkconf.ShuffleService: "true"}, "true,,"},
 		{"7000", props{"spark.network.crypto.cipher": "AES/GCM/NoPadding"}, ",,"},
-		{"7000", props{shuffleProperty: "true", shufflePortProperty: "1", shuffleRequireProperty: "1"}, "true,7000,7000"},
-		{"", props{shuffleProperty: "true", shufflePortProperty: "1", shuffleRequireProperty: "1"}, ",,"},
-		{"7000", props{shuffleProperty: "false", shufflePortProperty: "1", shuffleRequireProperty: "1"}, "false,,"},
+		{"7000", props{sparkconf.ShuffleService: "true", sparkconf.ShufflePort: "1", sparkconf.ShuffleRequire: "1"}, "true,7000,7000"},
+		{"", props{sparkconf.ShuffleService: "true", sparkconf.ShufflePort: "1", sparkconf.ShuffleRequire: "1"}, ",,"},
+		{"7000", props{sparkconf.ShuffleService: "false", sparkconf.ShufflePort: "1", sparkconf.ShuffleRequire: "1"}, "false,,"},
 	} {
 		workers := sparktest.Workers("4.0.5", "3.5.10", "")
 		workers[0]["zone"], workers[0][model.SparkLabelShufflePort], workers[1][model.SparkLabelShufflePort] = "a", "7000", c.second
 		p := Request{Properties: c.given}.WithShuffleService(workers).Properties
-		if got := strings.Join([]string{p[shuffleProperty], p[shufflePortProperty], p[shuffleRequireProperty]}, ","); got != c.want {
+		if got := strings.Join([]string{p[sparkconf.ShuffleService], p[sparkconf.ShufflePort], p[sparkconf.ShuffleRequire]}, ","); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

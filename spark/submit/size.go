@@ -10,11 +10,12 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // SizeExecutors gives a Spark driver's executors the default size and dynamic allocation, unless its properties
-// decide. Call it only with model.PolicyFair. It returns a line for the submitter, or "" if it has chosen nothing.
-// Errors wrap model.ErrInvalid.
+// decide. Call it only with model.PolicyFair and without sparkconf.Stock. It returns a line for the submitter, or ""
+// if it has chosen nothing. Errors wrap model.ErrInvalid.
 func SizeExecutors(spec *model.JobSpec, site sizing.Site) (summary string, err error) {
 	if !spec.SparkSubmit || spec.ExecutorProfile.MemoryMiB == 0 {
 		return "", nil
@@ -26,7 +27,7 @@ func SizeExecutors(spec *model.JobSpec, site sizing.Site) (summary string, err e
 		return "", err
 	}
 	defaults.Write(r.Properties)
-	if defaults.Dynamic && r.property(shuffleProperty, "") == "" {
+	if defaults.Dynamic && r.property(sparkconf.ShuffleService, "") == "" {
 		// Without the service, an idle executor stays for as long as it has shuffle data.
 		var workers release.Workers
 		for _, w := range site.Workers {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 func largeSite() sizing.Site {
@@ -71,12 +72,12 @@ func TestSizeExecutors_UsesTheShuffleService(t *testing.T) {
 	site.Workers[0].Labels[model.SparkVersionLabel("4.3.0")] = model.SparkLabelValue
 	site.Workers[0].Labels[model.SparkLabelShufflePort] = "7337"
 	for chosen, want := range map[string]string{"": "true", "false": "false"} {
-		spec, err := Request{Resource: "job.py", Properties: map[string]string{shuffleProperty: chosen}}.Spec([]string{"m:7077"})
+		spec, err := Request{Resource: "job.py", Properties: map[string]string{sparkconf.ShuffleService: chosen}}.Spec([]string{"m:7077"})
 		if err == nil {
 			_, err = SizeExecutors(&spec, site)
 		}
-		if got := spec.SparkProperties[shuffleProperty]; err != nil || got != want {
-			t.Errorf("%s=%s: got %q, %v; want %q", shuffleProperty, chosen, got, err, want)
+		if got := spec.SparkProperties[sparkconf.ShuffleService]; err != nil || got != want {
+			t.Errorf("%s=%s: got %q, %v; want %q", sparkconf.ShuffleService, chosen, got, err, want)
 		}
 	}
 }
@@ -100,10 +101,10 @@ func TestRefresh_ChangesOnlyRunValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := spec.WithoutRunValues()
-	for _, name := range []string{shufflePortProperty, shuffleRequireProperty} {
+	for _, name := range []string{sparkconf.ShufflePort, sparkconf.ShuffleRequire} {
 		spec.SparkProperties[name] = "7337"
 	}
-	spec.SparkProperties[shuffleProperty] = "true"
+	spec.SparkProperties[sparkconf.ShuffleService] = "true"
 	if _, err := SizeExecutors(&spec, largeSite()); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +114,7 @@ func TestRefresh_ChangesOnlyRunValues(t *testing.T) {
 	if err := Refresh(&spec, nil, []string{"m1:7077", "m2:7077"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := spec.SparkProperties; got["spark.master"] != "spark://m1:7077,m2:7077" || got[shuffleProperty] != "" {
+	if got := spec.SparkProperties; got["spark.master"] != "spark://m1:7077,m2:7077" || got[sparkconf.ShuffleService] != "" {
 		t.Errorf("got %v, want the current masters, and no shuffle service where no worker has it", got)
 	}
 }

@@ -184,6 +184,9 @@ func updateProperties(
 	dropProject(props)
 	props = sparkconf.Merge(props, changes)
 	copied := submit.CopyDefaults(props, site.settings.SparkDefaults)
+	if err := sparkconf.CheckStock(props); err != nil {
+		return "", err
+	}
 	sized, size, err := site.executorDefaults(props, env)
 	if err != nil {
 		return "", err
@@ -196,7 +199,7 @@ func updateProperties(
 		guard.Configure(props, model.Secret(secret))
 		features = append(features, jvm.Guard)
 	}
-	if props[sizing.Property] != "" {
+	if props[sizing.Property] != "" && !sparkconf.IsStock(props) {
 		features = append(features, jvm.Allocation)
 	}
 	if err := writeAgent(path+jvm.AgentJarName, props, features); err != nil {
@@ -211,6 +214,9 @@ func updateProperties(
 func (p propertiesSite) executorDefaults(
 	props map[string]string, env []string,
 ) (added map[string]string, summary string, err error) {
+	if sparkconf.IsStock(props) {
+		return nil, sparkconf.StockClientNotice, nil
+	}
 	if p.settings.Policy != model.PolicyFair {
 		return nil, "", nil
 	}

@@ -95,6 +95,38 @@ func TestSparkProperties_ExecutorDefaultsFollowTheCluster(t *testing.T) {
 	}
 }
 
+func TestSparkProperties_StockKeepsOnlyTheGuard(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "spark.conf")
+	worker := api.WorkerView{Labels: sparktest.Workers("4.3.0")[0], Cores: 8, MemoryMiB: 32 << 10}
+	worker.Labels[model.SparkLabelShufflePort] = "7337"
+	// Each step rewrites the file of the one before.
+	for _, step := range []struct{ byDefault, own, want string }{
+		{"false", "", `=guard,allocation" 4 true true`},
+		{"true", "", `=guard"   `},
+		{"true", "false", `=guard,allocation" 4 true true`},
+		{"false", "true", `=guard"   `},
+	} {
+		settings := model.Settings{Policy: model.PolicyFair, SparkDefaults: map[string]string{sparkconf.Stock: step.byDefault}}
+		changes, props := map[string]string{sparkconf.Secret: "s"}, map[string]string{}
+		if step.own != "" {
+			changes[sparkconf.Stock] = step.own
+		}
+		note, err := updateProperties(path, "", changes, nil, propertiesSite{settings, api.ClusterView{Workers: []api.WorkerView{worker}}})
+		if err := errors.Join(err, loadProperties(props, path)); err != nil {
+			t.Fatal(err)
+		}
+		_, features, _ := strings.Cut(props["spark.driver.defaultJavaOptions"], jvm.AgentJarName)
+		got := strings.Join([]string{features, props["spark.executor.cores"], props["spark.dynamicAllocation.enabled"], props[sparkconf.ShuffleService]}, " ")
+		if got != step.want || (note == sparkconf.StockClientNotice) != sparkconf.IsStock(props) {
+			t.Errorf("%+v: got %q and the note %q", step, got, note)
+		}
+	}
+	_, err := updateProperties(path, "", map[string]string{sparkconf.Stock: "on"}, nil, propertiesSite{})
+	if err == nil || !strings.Contains(err.Error(), "must be true or false") {
+		t.Errorf("got %v, want an error that names the rule", err)
+	}
+}
+
 func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	site := filepath.Join(t.TempDir(), "spark-defaults.conf")
 	if err := os.WriteFile(site, []byte("spark.a 1\nspark.master local\n"), 0o644); err != nil {

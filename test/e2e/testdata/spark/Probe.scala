@@ -18,6 +18,7 @@ object Probe {
     val jars = sys.props("java.class.path").split(":").map(_.replaceAll(".*/jars/[^/]*$", "JARS")).distinct
     val facts = Map(
       "directory" -> names("."),
+      "command line" -> new String(Files.readAllBytes(new File("/proc/self/cmdline").toPath), "UTF-8"),
       "class path" -> jars.mkString(":"),
       "heap" -> options.filter(_.startsWith("-Xmx")).mkString,
       "system loader sees the jar" -> (ClassLoader.getSystemResource("Probe.class") != null).toString,
