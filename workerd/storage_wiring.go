@@ -3,6 +3,7 @@
 package workerd
 
 import (
+	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/launcher"
@@ -36,6 +37,9 @@ func (w *Worker) connectStorage(p *parts, a *agent, cleanup <-chan model.JobID) 
 
 	causes := proclog.Diagnoser{Dir: p.dir}
 	a.table.StderrTail = guardedReader(a.dirGuard, causes.StderrTail)
-	a.table.SparkCause = guardedReader(a.dirGuard, causes.SparkCause)
+	a.table.SparkCause = func(ref model.ExecutorRef, exitCode int) diagnose.Finding {
+		read := func(ref model.ExecutorRef) diagnose.Finding { return causes.SparkCause(ref, exitCode) }
+		return guardedReader(a.dirGuard, read)(ref)
+	}
 	a.table.TaskCause = guardedReader(a.dirGuard, causes.TaskCause)
 }

@@ -35,13 +35,15 @@ func (d Diagnoser) StderrTail(ref model.ExecutorRef) string {
 }
 
 // SparkCause is like StderrTail for a JVM, whose last line is rarely the cause.
-func (d Diagnoser) SparkCause(ref model.ExecutorRef) diagnose.Finding {
+func (d Diagnoser) SparkCause(ref model.ExecutorRef, exitCode int) diagnose.Finding {
 	rel, err := workdir.RefPath(ref)
 	if err != nil {
 		return diagnose.Finding{}
 	}
 	if model.IsDriver(ref.Job) {
-		if _, err := d.Dir.Root().Lstat(filepath.Join(rel, launch.NoExceptionFile)); err == nil {
+		_, err := d.Dir.Root().Lstat(filepath.Join(rel, launch.NoExceptionFile))
+		// Stock Spark never writes that file, but Python exits with 1 after any exception.
+		if err == nil || exitCode != 1 {
 			return d.forMasters(ref, rel, diagnose.DriverWithoutException(JVMTails(d.Dir, rel)))
 		}
 		return d.forMasters(ref, rel, diagnose.Driver(JVMTails(d.Dir, rel)))

@@ -42,7 +42,7 @@ func TestCause_WithSecretsHasRemedyButNoOutput(t *testing.T) {
 				w.Root().MkdirAll(workdir.LaunchOf(r.String()).SecretsDir(), 0o700)); err != nil {
 				t.Fatal(err)
 			}
-			for _, got := range []string{(Diagnoser{w}).StderrTail(r), (Diagnoser{w}).SparkCause(r).String() + (Diagnoser{w}).TaskCause(r).String()} {
+			for _, got := range []string{(Diagnoser{w}).StderrTail(r), (Diagnoser{w}).SparkCause(r, 1).String() + (Diagnoser{w}).TaskCause(r).String()} {
 				if strings.Contains(got, "sesame") || !strings.Contains(got, want) {
 					t.Errorf("%s: got %q, want %q and no output", r, got, want)
 				}
@@ -77,8 +77,12 @@ func TestCause_DoesNotBlameCaughtError(t *testing.T) {
 		for name, text := range map[string]string{"stdout": tc.stdout, "stderr": tc.stderr, launch.NoExceptionFile: ""} {
 			os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)
 		}
-		if got := (Diagnoser{w}).SparkCause(ref).String(); got != tc.want {
+		if got := (Diagnoser{w}).SparkCause(ref, 1).String(); got != tc.want {
 			t.Errorf("got %q, want %q", got, tc.want)
+		}
+		os.Remove(filepath.Join(dir, launch.NoExceptionFile))
+		if got := (Diagnoser{w}).SparkCause(ref, 3).String(); got != tc.want {
+			t.Errorf("with only the exit code: got %q, want %q", got, tc.want)
 		}
 	}
 }

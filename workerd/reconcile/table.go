@@ -111,7 +111,7 @@ type Table struct {
 	// StderrTail, if set, returns the last line of a failed executor's stderr.
 	StderrTail func(model.ExecutorRef) string
 	// SparkCause, if set, replaces StderrTail for Spark executors and drivers.
-	SparkCause func(model.ExecutorRef) diagnose.Finding
+	SparkCause func(ref model.ExecutorRef, exitCode int) diagnose.Finding
 	// TaskCause, if set, describes the last failed task of a Spark executor that did not fail itself. The cluster has
 	// no other evidence about an application in client mode.
 	TaskCause func(model.ExecutorRef) diagnose.Finding
@@ -392,9 +392,9 @@ func (t *Table) sparkCause(e *executor, x supervisor.Exit, knownCause model.Reas
 	code := diagnose.SignalCode(x.Signal)
 	switch syscall.Signal(x.Signal) { // after any other signal, a JVM prints nothing, so an error in its log is older
 	case 0:
-		found, code = t.SparkCause(e.ref), x.Code
+		found, code = t.SparkCause(e.ref, x.Code), x.Code
 	case syscall.SIGABRT: // a JVM reports a crash, and then aborts
-		found = t.SparkCause(e.ref)
+		found = t.SparkCause(e.ref, code)
 	}
 	if knownCause != "" {
 		return found

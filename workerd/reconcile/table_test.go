@@ -59,7 +59,7 @@ func TestTable_ExitCodeExplainsSilentSparkExecutor(t *testing.T) {
 		"^killed when the host ran short of memory:[^:]*$": {Code: -1, Signal: 9, OOMKilled: true, OOMUsedMiB: 600},
 	} {
 		table, request := testTable(), launchOf(ref(0))
-		table.SparkCause = func(model.ExecutorRef) diagnose.Finding { return diagnose.Finding{} }
+		table.SparkCause = func(model.ExecutorRef, int) diagnose.Finding { return diagnose.Finding{} }
 		request.Spec.Kind, request.Spec.Spark = model.KindSpark, &model.SparkSpec{}
 		table.Launch(request)
 		table.Exited(ref(0), 1, x)
