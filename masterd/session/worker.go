@@ -518,7 +518,7 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 		return
 	}
 	had.decommissioned = true
-	reason := e.Reason + "; leave spark.decommission.enabled on to let executors finish and migrate their blocks"
+	reason := e.Reason + "; with spark.decommission.enabled=true, executors may finish their tasks first"
 	kill := killRequest(o.v, o.fence, e.Ref(), reason)
 	kill.Decommission = true
 	o.list = append(o.list, wire.WorkerDown{Kill: kill})
