@@ -134,7 +134,7 @@ nav:
           - gRPC: reference/grpc.md
       - Rules:
           - Spark: reference/spark.md
-          - Spark defaults: reference/spark-defaults.md
+          - Changes to Spark: reference/spark-changes.md
           - Jobs: reference/jobs.md
           - Scheduling: reference/scheduling.md
           - Notifications: reference/notifications.md
