@@ -151,7 +151,7 @@ spark-compat: build install-spark ## compare a probe, Spark's examples and docte
 	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
 	@tools/install-spark.sh $(firstword $(SPARK_VERSIONS))
 	@HEARTH_E2E_STANDALONE=$(firstword $(SPARK_VERSIONS)) $(SPARK_TEST) -run '^TestStandalone_SameProbe$$/$(ONLY)'
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|Results)$$/$(ONLY)'
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|AsStock|Results)$$/$(ONLY)'
 	@$(if $(filter-out connect,$(ONLY)),,HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_SameConnectDoctests$$')
 
 CHAOS        ?= 30m

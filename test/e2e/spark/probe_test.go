@@ -243,11 +243,16 @@ var volatile = []struct {
 	{"TEMP", regexp.MustCompile(regexp.QuoteMeta(os.TempDir()) + `/TestStandalone_\w+[^/]*/\d+`)},
 }
 
-// intendedDifferences are the only ones that the test accepts. docs/reference/spark.md must contain each phrase.
-// A pattern matches "PATH: OBSERVATION: STANDALONE -> HEARTH", where a missing value is "<none>".
-var intendedDifferences = []struct{ phrase, pattern string }{
+// difference is one that a page explains with the phrase. The pattern matches
+// "PATH: OBSERVATION: STANDALONE -> HEARTH", where a missing value is "<none>".
+type difference struct{ phrase, pattern string }
+
+// intendedDifferences are the only ones that TestStandalone_SameProbe accepts.
+var intendedDifferences = []difference{
 	{"has Hearth's `HEARTH_` variables", `(variable |spark.executorEnv.)_?HEARTH_\w+: <none>`},
 	{"own log links and scratch directory", `variable SPARK_(\w*LOG_URL_\w+|EXECUTOR_DIRS|LAUNCH_WITH_SCALA):|SPARK_LOCAL_DIRS: .*/scratch/`},
+	{"has entries in `PYTHONPATH`", `variable PYTHONPATH: .* -> ".*/.hearth-python`},
+	{"adds `spark.submitter.timeZone`", `^hearth-spark-submit: \w+ property spark.submitter.timeZone: <none>`},
 	{"has a private `TMPDIR`", `variable TMPDIR: \S+ -> "`},
 	{"decommissioning and block migration turned on", `executor property spark.(storage.)?decommission.\S+: <none>`},
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
@@ -273,35 +278,50 @@ func TestStandalone_SameProbe(t *testing.T) {
 	t.Setenv("LC_ALL", "C.UTF-8") // otherwise Java garbles the submitter's arguments
 	jar, inputs := scalaJar(t, s, "Probe"), probeInputs(t)
 	managers := []*probeManager{startStandalone(t, s), startProbeCluster(t, s)}
-	docs := strings.Join(strings.Fields(e2e.ReadText(t, e2e.RepoPath("docs/reference/spark.md"))), " ")
-	for _, d := range intendedDifferences {
-		if !strings.Contains(docs, d.phrase) {
-			t.Errorf("docs/reference/spark.md does not say %q", d.phrase)
-		}
-	}
+	wantDocumented(t, "docs/reference/spark.md", intendedDifferences)
 	for _, path := range probePaths {
 		t.Run(path.name, func(t *testing.T) {
-			var runs []probeRun
-			var outcomes []func() probeReport
-			for _, m := range managers {
-				r := probeRun{probeManager: m, jar: jar, inputs: inputs, report: filepath.Join(t.TempDir(), "report.json")}
-				runs, outcomes = append(runs, r), append(outcomes, path.start(t, r))
+			reports := runProbes(t, path.start, jar, inputs, managers...)
+			for _, report := range reports { // TestStandalone_SameAsStock compares these
+				delete(report, "driver command line")
+				delete(report, "executor command line")
 			}
-			var reports []probeReport
-			for i, r := range runs {
-				outcome := outcomes[i]()
-				if _, err := os.Stat(r.report); err != nil {
-					t.Fatalf("the probe on %s ended as %v without a report", r.url, outcome)
-				}
-				maps.Copy(outcome, r.read(t))
-				reports = append(reports, outcome)
-			}
-			compareProbes(t, path.name, reports[0], reports[1])
+			compareProbes(t, path.name, reports[0], reports[1], intendedDifferences)
 		})
 	}
 }
 
-func compareProbes(t *testing.T, path string, standalone, hearth probeReport) {
+func wantDocumented(t *testing.T, page string, differences []difference) {
+	t.Helper()
+	docs := strings.Join(strings.Fields(e2e.ReadText(t, e2e.RepoPath(page))), " ")
+	for _, d := range differences {
+		if !strings.Contains(docs, d.phrase) {
+			t.Errorf("%s does not say %q", page, d.phrase)
+		}
+	}
+}
+
+// runProbes returns the report of each manager.
+func runProbes(t *testing.T, start func(*testing.T, probeRun) func() probeReport, jar, inputs string, managers ...*probeManager) (reports []probeReport) {
+	t.Helper()
+	var runs []probeRun
+	var outcomes []func() probeReport
+	for _, m := range managers {
+		r := probeRun{probeManager: m, jar: jar, inputs: inputs, report: filepath.Join(t.TempDir(), "report.json")}
+		runs, outcomes = append(runs, r), append(outcomes, start(t, r))
+	}
+	for i, r := range runs {
+		outcome := outcomes[i]()
+		if _, err := os.Stat(r.report); err != nil {
+			t.Fatalf("the probe on %s ended as %v without a report", r.url, outcome)
+		}
+		maps.Copy(outcome, r.read(t))
+		reports = append(reports, outcome)
+	}
+	return reports
+}
+
+func compareProbes(t *testing.T, path string, standalone, hearth probeReport, accepted []difference) {
 	t.Helper()
 	show := func(r probeReport, key string) string {
 		if value, ok := r[key]; ok {
@@ -317,7 +337,7 @@ func compareProbes(t *testing.T, path string, standalone, hearth probeReport) {
 			continue
 		}
 		line := fmt.Sprintf("%s: %s: %s -> %s", path, key, show(standalone, key), show(hearth, key))
-		if slices.ContainsFunc(intendedDifferences, func(d struct{ phrase, pattern string }) bool { return regexp.MustCompile(d.pattern).MatchString(line) }) {
+		if slices.ContainsFunc(accepted, func(d difference) bool { return regexp.MustCompile(d.pattern).MatchString(line) }) {
 			intended++
 		} else {
 			t.Error(line)
