@@ -74,6 +74,22 @@ func TestSimRerun_PrintsTheSizeOfExecutors(t *testing.T) {
 	})
 }
 
+func TestSimRerun_FollowsTheDefaultOfStockSpark(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		s := startSparkMaster(t, c)
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		const stock, notice = "spark.executorEnv.HEARTH_STOCK_SPARK", "hearth: HEARTH_STOCK_SPARK is true"
+		s.match("settings set policy=fair "+stock+"=true", 0)
+		s.match("kill --wait "+s.match("spark submit --detach --name etl file:/app.py", 0, notice), 0)
+		s.match("spark submit --detach -c "+stock+"=false file:/app.py", 0, "executors get")
+		s.match("spark submit --name nightly --schedule @yearly file:/app.py", 0, notice)
+		s.match("schedule run --detach nightly", 0, notice)
+		s.match("settings set "+stock+"=false", 0)
+		s.match("rerun --detach etl", 0, "executors get")
+	})
+}
+
 func TestSimRerun_OnSecuredCluster(t *testing.T) {
 	runTeam(t, 1, func(t *testing.T, x team) {
 		x.startSecretsWorker()

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // buildFunc completes a submission with what only the cluster knows.
@@ -109,7 +110,11 @@ func (f *workFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	for _, warning := range append(perishable(job, f.env), warnings...) {
 		warnf(cmd, "%s", safetext.Line(warning))
 	}
-	printLeadersNotes(cmd, "", resp.Warning)
+	notice := "" // the leader chooses a size only for each run
+	if sparkconf.IsStock(job.SparkProperties) {
+		notice = sparkconf.StockClusterNotice
+	}
+	printLeadersNotes(cmd, notice, resp.Warning)
 	printScheduled(safetext.NewWriter(s.Err), v)
 	if v.Updated {
 		printChanges(s.Err, before, scheduleSettings(ctx, c, v.Name))
