@@ -33,6 +33,8 @@ const (
 	// datasetsFile has the root directories of the datasets that Spark has written. The driver's JVM appends a line
 	// "+PATH" for each, and "-PATH" to withdraw an earlier line.
 	datasetsFile = ".hearth-datasets"
+	// agentJar is jvm.AgentJarName, which only the directory of a Spark process has.
+	agentJar = ".hearth-agent.jar"
 
 	maxRecordBytes = maxEntries * fingerprintBytes
 )
@@ -91,6 +93,8 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 type inputs struct {
 	atLaunch map[fingerprint]bool
 	fetches  []fetchEvent // oldest first
+	// unrecordedFetches is set for a Spark process without a fetchesFile, such as an executor in client mode.
+	unrecordedFetches bool
 	// datasets are the recorded datasets that have a new or changed file. Everything in them counts as output, because
 	// the files of an append alone would look like the whole dataset.
 	datasets datasets
@@ -110,7 +114,9 @@ func readInputs(ctx context.Context, dir *os.File) (inputs, error) {
 	for sum := range slices.Chunk(record[:len(record)-len(record)%fingerprintBytes], fingerprintBytes) {
 		in.atLaunch[fingerprint(sum)] = true
 	}
-	record, _ = readRecord(dir, fetchesFile) // only Spark has one
+	record, err = readRecord(dir, fetchesFile) // only Spark has one
+	isSpark := unix.Fstatat(int(dir.Fd()), agentJar, &unix.Stat_t{}, unix.AT_SYMLINK_NOFOLLOW) == nil
+	in.unrecordedFetches = isSpark && err != nil
 	const maxFetchEvents = 100_000
 	for line := range strings.Lines(string(record)) {
 		kind, number, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -145,8 +151,17 @@ func readRecord(dir *os.File, name string) ([]byte, error) {
 
 // has reports whether a file is only an input.
 func (in inputs) has(name string, st *unix.Stat_t) bool {
-	unchanged := in.atLaunch[fingerprintOf(name, st)] || in.wasFetching(time.Unix(st.Ctim.Unix()))
+	unchanged := in.atLaunch[fingerprintOf(name, st)] || in.wasFetched(name, st)
 	return unchanged && in.datasets.rootOf(name) == ""
+}
+
+// wasFetched reports whether Spark has fetched a file. Without a record, it relies on Spark making each such file
+// executable. That misses the content of archives.
+func (in inputs) wasFetched(name string, st *unix.Stat_t) bool {
+	if in.unrecordedFetches {
+		return !strings.Contains(name, "/") && st.Mode&unix.S_IXUSR != 0
+	}
+	return in.wasFetching(time.Unix(st.Ctim.Unix()))
 }
 
 // wasFetching reports whether a ctime falls within a fetch. Fetches can nest, and the last has no end if the process

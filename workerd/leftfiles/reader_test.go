@@ -162,6 +162,14 @@ func TestSummary_OmitsWhatSparkHasFetched(t *testing.T) {
 	}
 }
 
+func TestSummary_RecognizesFetchedFilesWithoutARecord(t *testing.T) {
+	p := launch(t, "")
+	p.shell("touch app.jar; chmod +x app.jar")
+	p.wantSummary("1 file: app.jar") // a batch job may build a program
+	p.shell("touch .hearth-agent.jar f")
+	p.wantSummary("1 file: f")
+}
+
 func TestRead_ServesOnlyTheJobsRegularFiles(t *testing.T) {
 	p := launch(t, "mkdir .hearth-tls; for f in ../outside ../linked .hearth-secret .hearth-tls/key stdout; do echo secret >$f; done")
 	p.shell("echo mine >own; ln -s ../outside soft; ln -s .hearth-tls dir; ln ../linked hard; mkfifo fifo")
