@@ -20,7 +20,9 @@ const configTimeout = 10 * time.Second
 func (g *Gateway) withSize(
 	ctx context.Context, c *conn, m message.RegisterApplication, spec model.JobSpec, attempt string,
 ) model.JobSpec {
-	if !g.cfg.ChoosesSize() || sparkconf.HasStockVar(spec.Command.Env) {
+	// If the switch came after `hearth spark properties` had chosen the cores, they still need their heap.
+	isStock := sparkconf.HasStockVar(spec.Command.Env) && m.Command.Env[sizing.Variable] == ""
+	if !g.cfg.ChoosesSize() || isStock {
 		return spec
 	}
 	site := g.cfg.Site(model.Tenant{Queue: spec.QueueName(), User: g.tenantUser(ctx, c, spec, attempt)})

@@ -92,6 +92,16 @@ func (r Request) WithEnvForExecutors() Request {
 	return r
 }
 
+// checkNoStockVar refuses the switch as a variable. It would do nothing, and so seem to show that Hearth is not at fault.
+func (r Request) checkNoStockVar() error {
+	value, set := r.Env[sparkconf.StockVar]
+	if !set || sparkconf.IsStock(r.Properties) {
+		return nil
+	}
+	return fmt.Errorf("%w: the variable %s has no effect; use --conf %s=%.16s",
+		model.ErrInvalid, sparkconf.StockVar, sparkconf.Stock, value)
+}
+
 // ExecutorEnvProperty returns the property that passes one of the driver's variables on to the executors. It returns ""
 // for Hearth's variables, because a master reads the executors' copies as the application's settings.
 func ExecutorEnvProperty(name string) string {

@@ -127,7 +127,7 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
 	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), r.readMaxRuntime(&spec),
-		r.readRecurring(&spec), r.readSecrets(&spec), sparkconf.CheckStock(props),
+		r.readRecurring(&spec), r.readSecrets(&spec), sparkconf.CheckStock(props), r.checkNoStockVar(),
 		checkNoCredentials(argv, props)); err != nil {
 		return model.JobSpec{}, err
 	}

@@ -22,3 +22,10 @@ func TestSpec_StockMustBeTrueOrFalse(t *testing.T) {
 		t.Errorf("as a default: got error %v, want ErrInvalid", err)
 	}
 }
+
+func TestSpec_RefusesTheSwitchAsAVariable(t *testing.T) {
+	_, err := Request{Resource: "job.py", Env: map[string]string{sparkconf.StockVar: "true"}}.Spec([]string{"m:7077"})
+	if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "--conf "+sparkconf.Stock+"=true") {
+		t.Errorf("got error %v, want one that names the property", err)
+	}
+}

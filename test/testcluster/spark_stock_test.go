@@ -21,12 +21,15 @@ func TestSimSpark_StockApplicationGetsStandalonesSize(t *testing.T) {
 	for name, tc := range map[string]struct {
 		byDefault string
 		env       map[string]string
-		stock     bool
+		want      string // the cores, the heap, and whether it has the variable and the notice
 	}{
-		"by the job":           {"false", map[string]string{sparkconf.StockVar: "True"}, true},
-		"by default":           {"true", nil, true},
-		"overridden":           {"true", map[string]string{sparkconf.StockVar: "false"}, false},
-		"prepared before that": {"true", map[string]string{sizing.Variable: sizing.Defaults{}.String()}, false},
+		"by the job":           {"false", map[string]string{sparkconf.StockVar: "True"}, "32 1024 true true"},
+		"by default":           {"true", nil, "32 1024 true true"},
+		"overridden":           {"true", map[string]string{sparkconf.StockVar: "false"}, "4 11200 false false"},
+		"prepared before that": {"true", map[string]string{sizing.Variable: sizing.Defaults{}.String()}, "4 11200 false false"},
+		"beside a file": {
+			"false", map[string]string{sparkconf.StockVar: "true", sizing.Variable: sizing.Defaults{}.String()}, "4 11200 true true",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
@@ -40,8 +43,8 @@ func TestSimSpark_StockApplicationGetsStandalonesSize(t *testing.T) {
 				defer d.mu.Unlock()
 				told := strings.Contains(d.log, sparkconf.StockClientNotice)
 				got := fmt.Sprint(request.Cores, request.HeapMiB(), sparkconf.HasStockVar(request.Spec.Command.Env), told)
-				if want := map[bool]string{true: "32 1024 true true", false: "4 11200 false false"}[tc.stock]; got != want {
-					t.Errorf("got cores, heap, variable and notice %s, want %s", got, want)
+				if got != tc.want {
+					t.Errorf("got cores, heap, variable and notice %s, want %s", got, tc.want)
 				}
 			})
 		})
