@@ -192,6 +192,38 @@ func TestSparkSecurity_StockKeepsTheGuard(t *testing.T) {
 	})
 }
 
+func TestSparkSecurity_StockKeepsSecretsMasked(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := clusterOf(t, s, 3)
+		e2e.StartHearth(t, c.Env(c.MasterList), "hunter2", "secret", "set", "db").Wait(t).WantCode(t, 0)
+		script := writeScript(t, "app.py", `
+from pyspark import SparkConf, SparkContext
+sc = SparkContext(conf=SparkConf().set("spark.redaction.regex", "in-code"))
+shown = sc._jvm.org.apache.spark.util.Utils.redact(sc._jsc.sc().conf(), sc._jvm.scala.Predef.wrapRefArray(sc._jsc.sc().conf().getAll()).toList())
+print("masked:", "spark.shop.phrase,*" in shown.toString(), "sum:", sc.parallelize([1, 2], 1).sum())
+`)
+		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList),
+			e2e.Binary, "spark", "submit", "--follow", "-c", stockOn, "--secret", "spark.shop.phrase=db", script)
+		log := job.Succeed(t)
+		wantMatches(t, log, "masked: True sum: 3")
+		wantNoMatch(t, log, "WARNING: Hearth")
+	})
+}
+
+// The barrier stage would fail with dynamic allocation, now that the plugin does not adapt that.
+func TestSparkDefaults_StockInCodeWarnsAndRuns(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := clusterOf(t, s, 3)
+		script := writeScript(t, "app.py", `
+from pyspark import SparkConf, SparkContext
+sc = SparkContext(conf=SparkConf().set("`+sparkconf.Stock+`", "true"))
+print("sum:", sc.parallelize([1, 2], 2).barrier().mapPartitions(lambda rows: rows).sum())
+`)
+		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", script)
+		wantMatches(t, job.Succeed(t), "WARNING: Hearth: .* was set after Hearth had prepared this driver", "sum: 3")
+	})
+}
+
 // The worker withdraws what the leader has chosen. A barrier stage would fail with Spark's own dynamic allocation.
 func TestSparkDefaults_StockByWorkerReachesTheExecutors(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
@@ -218,9 +250,13 @@ from pyspark.sql.functions import udf
 spark = hearth_spark.connect(project=".", conf={"`+sparkconf.Stock+`": True, "spark.cores.max": 1})
 print("from the project:", spark.read.text("in.txt").select(udf(lambda s: s + __import__("own").MARK)("value")).first()[0])
 print("properties:", *(spark.conf.get("spark." + name, None) for name in ["plugins.defaultList", "dynamicAllocation.enabled", "executor.cores"]))
+spark.range(3).coalesce(1).write.csv("data", mode="overwrite")
+open("data/mine.csv", "w").write("7\n8\n")
+spark = hearth_spark.connect(project=".", conf={"`+sparkconf.Stock+`": True, "spark.cores.max": 1})
+print("rows after an edit:", spark.read.csv("data").count())
 `)
-		wantMatches(t, run(`echo "MARK = '!'" >own.py; echo text >in.txt; ~/venv/bin/python `+notebook),
-			sparkconf.StockClusterNotice, "from the project: text!", "properties: None None None")
+		wantMatches(t, run(`echo "MARK = '!'" >own.py; echo text >in.txt; mkdir data; echo 1 >data/mine.csv; ~/venv/bin/python `+notebook),
+			sparkconf.StockClusterNotice, "from the project: text!", "properties: None None None", "rows after an edit: 2")
 		u.Stop(t, dev, syscall.SIGINT)
 	})
 }

@@ -22,17 +22,26 @@ import org.apache.spark.api.plugin.SparkPlugin;
 
 /**
  * Hearth's plugin for drivers and executors. It decides which of its parts a SparkContext gets:
- * none with {@link StockSpark}, and only those that use Spark's public API unless {@link Release}
- * accepts the release.
+ * only Redaction with {@link StockSpark}, and only those that use Spark's public API unless {@link
+ * Release} accepts the release.
  */
 public final class HearthPlugin implements SparkPlugin {
   private static volatile boolean clusterMode;
 
-  /** Adds the plugin to the submitted properties of a cluster-mode driver. */
+  /** It is set for a cluster-mode driver that was started with the switch. */
+  private static volatile boolean startedAsStock;
+
+  /**
+   * Adds the plugin to the submitted properties of a cluster-mode driver. With the switch, it does
+   * so only to keep the job's secrets masked.
+   */
   public static void addToClusterDriver(SparkConf submitted) {
     clusterMode = true;
+    startedAsStock = StockSpark.isChosen(submitted);
     Redaction.remember(submitted);
-    Plugins.add(submitted, HearthPlugin.class);
+    if (!startedAsStock || Redaction.hasSecrets()) {
+      Plugins.add(submitted, HearthPlugin.class);
+    }
   }
 
   @Override
@@ -68,6 +77,12 @@ public final class HearthPlugin implements SparkPlugin {
 
     private void choose(SparkContext context) {
       SparkConf conf = context.conf();
+      if (clusterMode) {
+        parts.add(new Redaction());
+      }
+      if (startedAsStock) {
+        return;
+      }
       if (StockSpark.isChosen(conf)) {
         Allocation.withdrawDefault(conf);
         warn(
@@ -78,7 +93,7 @@ public final class HearthPlugin implements SparkPlugin {
         return;
       }
       if (clusterMode) {
-        Collections.addAll(parts, new Redaction(), new Progress(), new Differences());
+        Collections.addAll(parts, new Progress(), new Differences());
       }
       boolean allocates = Agent.has(Agent.ALLOCATION) && usesCluster(context);
       if (!clusterMode && !allocates) {

@@ -145,7 +145,7 @@ final class ProjectMirror {
   private static List<String> setAsideChangedDatasets() throws IOException {
     List<String> replaced = new ArrayList<>();
     for (String path : Project.pendingChanges()) {
-      String dataset = Project.datasetOf(path);
+      String dataset = Project.isWatched() ? Project.datasetOf(path) : markedDatasetOf(path);
       if (dataset == null || !Project.belongsTo(path, dataset)) {
         continue;
       }
@@ -165,6 +165,16 @@ final class ProjectMirror {
       }
     }
     return replaced;
+  }
+
+  /** Returns the directory above a path that has the marker of a committed dataset, or null. */
+  private static String markedDatasetOf(String path) {
+    for (File dir = new File(path).getParentFile(); dir != null; dir = dir.getParentFile()) {
+      if (new File(dir, "_SUCCESS").exists() || new File(dir, "_delta_log").exists()) {
+        return dir.getPath();
+      }
+    }
+    return null;
   }
 
   private static void copyChanges(File source) throws IOException {

@@ -27,8 +27,7 @@ final class ClusterSubmit extends SparkSubmit {
   @Override
   @SuppressWarnings({"rawtypes", "unchecked"}) // the type arguments include Scala's Seq
   public Tuple4 prepareSubmitEnvironment(SparkSubmitArguments args, Option hadoopConf) {
-    boolean isStock = StockSpark.isChosen(args.toSparkConf(Option.empty()));
-    if (!isStock) {
+    if (!StockSpark.isChosen(args.toSparkConf(Option.empty()))) {
       markRoutineLogRecords(args.mainClass());
     }
     String submitted = args.primaryResource();
@@ -45,9 +44,7 @@ final class ClusterSubmit extends SparkSubmit {
       String own = conf.get("spark.archives", "");
       conf.set("spark.archives", project.toURI() + "#.hearth-project," + own);
     }
-    if (!isStock) {
-      HearthPlugin.addToClusterDriver(conf);
-    }
+    HearthPlugin.addToClusterDriver(conf);
     return result;
   }
 

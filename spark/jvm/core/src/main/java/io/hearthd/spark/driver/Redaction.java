@@ -23,6 +23,10 @@ public final class Redaction implements DriverPlugin {
     }
   }
 
+  public static boolean hasSecrets() {
+    return secretsPattern != null;
+  }
+
   @Override
   public Map<String, String> init(SparkContext context, PluginContext unused) {
     SparkConf conf = context.conf();

@@ -23,8 +23,9 @@ public final class EventLog implements DriverPlugin {
   private static final String COMPRESS = "spark.eventLog.compress";
   static final File DIR = new File(".hearth-events");
 
-  /** Bounds the files in DIR. Only tests change it. */
-  public static volatile long limitBytes = Long.parseLong(System.getenv("_HEARTH_EVENT_LOG_LIMIT"));
+  /** Bounds the files in DIR. It is 0 unless the worker has prepared DIR. Only tests change it. */
+  public static volatile long limitBytes =
+      Long.parseLong(System.getenv().getOrDefault("_HEARTH_EVENT_LOG_LIMIT", "0"));
 
   private SparkConf conf;
   private SparkConf original;
@@ -37,7 +38,7 @@ public final class EventLog implements DriverPlugin {
     copy(conf, original);
     boolean usesSparksDefault = conf.contains(ENABLED) && new File("/tmp/spark-events").canWrite();
     boolean turnedOff = conf.contains(ENABLED) && !context.isEventLogEnabled();
-    if (conf.contains("spark.eventLog.dir") || usesSparksDefault || turnedOff) {
+    if (conf.contains("spark.eventLog.dir") || usesSparksDefault || turnedOff || limitBytes == 0) {
       return Collections.emptyMap();
     }
     // Spark has already read the property.

@@ -81,6 +81,11 @@ public final class Project {
     context = newContext;
   }
 
+  /** Reports whether the plugin runs, without which this class does not hear of Spark's writes. */
+  public static synchronized boolean isWatched() {
+    return context != null;
+  }
+
   /** Resolves a path as Spark's readers and writers do. */
   static Path qualify(Path path) {
     if (path.toUri().getScheme() != null && path.isAbsolute()) {
