@@ -28,7 +28,7 @@ func TestSimSpark_StockApplicationGetsStandalonesSize(t *testing.T) {
 		"overridden":           {"true", map[string]string{sparkconf.StockVar: "false"}, "4 11200 false false"},
 		"prepared before that": {"true", map[string]string{sizing.Variable: sizing.Defaults{}.String()}, "4 11200 false false"},
 		"beside a file": {
-			"false", map[string]string{sparkconf.StockVar: "true", sizing.Variable: sizing.Defaults{}.String()}, "4 11200 true true",
+			"false", map[string]string{sparkconf.StockVar: "true", sizing.Variable: sizing.Defaults{}.String()}, "4 11200 true false",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

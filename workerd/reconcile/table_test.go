@@ -73,7 +73,7 @@ func TestTable_ReasonQuotesTheReportOfACrashedJVM(t *testing.T) {
 	const report = "# A fatal error has been detected by the Java Runtime Environment:\n#\n#  SIGSEGV (0xb) at pc=0x1\n" +
 		"# Problematic frame:\n# V  [libjvm.so+0x1]\n"
 	table, request := testTable(), launchOf(ref(0))
-	table.SparkCause = func(model.ExecutorRef) diagnose.Finding { return diagnose.Executor(diagnose.Logs{Stdout: report}) }
+	table.SparkCause = func(model.ExecutorRef, int) diagnose.Finding { return diagnose.Executor(diagnose.Logs{Stdout: report}) }
 	request.Spec.Kind, request.Spec.Spark = model.KindSpark, &model.SparkSpec{}
 	table.Launch(request)
 	table.Exited(ref(0), 1, supervisor.Exit{Code: -1, Signal: 6})
