@@ -26,7 +26,8 @@ func TestCrash_ReasonFollowsTheReport(t *testing.T) {
 		"a child's crash":      {Logs{Stdout: inLibrary + traceback}, 1, "the last error that the program caught: ValueError: x"},
 		"an executor's crash":  {Logs{Stderr: lost + crashed + quote}, 1, "a task failed in executor 4 on b: " + crashed + quote},
 		"CrashOnOutOfMemoryError": {
-			Logs{Stdout: "Aborting due to java.lang.OutOfMemoryError: Java heap space\n" + internal}, 134,
+			Logs{Stdout: "Aborting due to java.lang.OutOfMemoryError: Java heap space\n" + internal},
+			134,
 			"out of heap memory; raise spark.driver.memory, or collect less: OutOfMemoryError: Java heap space",
 		},
 	} {

@@ -54,9 +54,9 @@ func launchOf(r model.ExecutorRef) *wire.LaunchRequest {
 
 func TestTable_ExitCodeExplainsSilentSparkExecutor(t *testing.T) {
 	for want, x := range map[string]supervisor.Exit{
-		"^exit code 52: out of heap memory":                {Code: 52},
+		"^exit code 52: out of heap memory":                    {Code: 52},
 		`^terminated by signal 6 \(SIGABRT\): the JVM crashed`: {Code: -1, Signal: 6},
-		"^killed when the host ran short of memory:[^:]*$": {Code: -1, Signal: 9, OOMKilled: true, OOMUsedMiB: 600},
+		"^killed when the host ran short of memory:[^:]*$":     {Code: -1, Signal: 9, OOMKilled: true, OOMUsedMiB: 600},
 	} {
 		table, request := testTable(), launchOf(ref(0))
 		table.SparkCause = func(model.ExecutorRef, int) diagnose.Finding { return diagnose.Finding{} }
