@@ -199,8 +199,8 @@ func TestSparkSecurity_StockKeepsSecretsMasked(t *testing.T) {
 		script := writeScript(t, "app.py", `
 from pyspark import SparkConf, SparkContext
 sc = SparkContext(conf=SparkConf().set("spark.redaction.regex", "in-code"))
-shown = sc._jvm.org.apache.spark.util.Utils.redact(sc._jsc.sc().conf(), sc._jvm.scala.Predef.wrapRefArray(sc._jsc.sc().conf().getAll()).toList())
-print("masked:", "spark.shop.phrase,*" in shown.toString(), "sum:", sc.parallelize([1, 2], 1).sum())
+shown = sc.getConf().toDebugString()
+print("masked:", "spark.shop.phrase=*" in shown, "sum:", sc.parallelize([1, 2], 1).sum())
 `)
 		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList),
 			e2e.Binary, "spark", "submit", "--follow", "-c", stockOn, "--secret", "spark.shop.phrase=db", script)
