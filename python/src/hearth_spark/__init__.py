@@ -14,8 +14,8 @@ Example:
 """
 
 from ._connect import connect, download
-from ._errors import HearthError, JobFailedError, JobNotFoundError
-from ._job import Job, get_job, submit
+from ._errors import HearthError, JobNotFoundError
+from ._job import Job, JobFailedError, get_job, submit
 
 __all__ = [
     "HearthError",

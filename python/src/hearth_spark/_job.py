@@ -7,7 +7,7 @@ from typing import Any
 from . import _cli
 from ._cli import StrPath
 from ._cluster import Cluster, choose
-from ._errors import JobFailedError
+from ._errors import HearthError
 
 
 @dataclass(frozen=True)
@@ -104,6 +104,23 @@ class Job:
     def kill(self) -> None:
         """Kills the job, and waits until its processes have exited. It does nothing if the job has already ended."""
         self._cluster.call("kill", "--wait", "--", self.id)
+
+
+class JobFailedError(HearthError):
+    """A job has failed or was killed. The message has its ID and the reason.
+
+    Attributes:
+        job: The job, for example to read its logs.
+        exit_code: The job's exit code, or -1 if it is unknown.
+    """
+
+    def __init__(self, message: str, job: Job, exit_code: int) -> None:
+        super().__init__(message)
+        self.job = job
+        self.exit_code = exit_code
+
+    def __reduce__(self) -> tuple[object, ...]:  # a process pool pickles the error
+        return type(self), (str(self), self.job, self.exit_code)
 
 
 def submit(
