@@ -96,7 +96,7 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
 CI_STEPS        := lint generated site alerts test long python e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) long-worker macos flood month race e2e-long upgrade spark-long working-day packages ansible
+CHECK_ALL_STEPS := $(CI_STEPS) long-worker macos flood month race e2e-long upgrade spark-long spark-doctests working-day packages ansible
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
 STEPS  ?=
@@ -191,7 +191,7 @@ upgrade-plain:
 spark-all:
 	@$(MAKE) -C test/e2e spark
 
-spark-short spark-long working-day spark-compat chaos soak vm stress ansible:
+spark-short spark-long spark-doctests working-day spark-compat chaos soak vm stress ansible:
 	@$(MAKE) -C test/e2e $@
 
 # For the scheduled workflow, which gives each step its own machine.

@@ -145,14 +145,17 @@ spark-lane-1:
 spark-lane-2:
 	@$(call one_release_test,-run '^TestSpark' -skip '$(FIRST_LANE)|$(SPARK_SHORT)')
 
-# ONLY is a subtest such as rpc, connect, examples/wordcount or doctests/RDD.map.
+# ONLY is MODE/MODULE, such as job/rdd, connect or /catalog. The modes are job, switch and connect.
+spark-doctests: build venv-tools install-spark $(TOOLS)/gotestsum ## compare PySpark's doctests with stock Spark (ONLY=mode/module, SPARK_VERSION=x)
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(call one_release_test,-run '^TestStandalone_SameDoctests$$/$(ONLY)')
+
+# ONLY is a subtest such as rpc or examples/wordcount.
 # Spark's machine learning examples need NumPy. The oldest release runs only the probe.
-spark-compat: build install-spark ## compare a probe, Spark's examples and doctests with Standalone (ONLY=subtest)
+spark-compat: build install-spark ## compare a probe and Spark's examples with Standalone (ONLY=subtest)
 	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
 	@tools/install-spark.sh $(firstword $(SPARK_VERSIONS))
 	@HEARTH_E2E_STANDALONE=$(firstword $(SPARK_VERSIONS)) $(SPARK_TEST) -run '^TestStandalone_SameProbe$$/$(ONLY)'
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|AsStock|Results)$$/$(ONLY)'
-	@$(if $(filter-out connect,$(ONLY)),,HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_SameConnectDoctests$$')
 
 CHAOS        ?= 30m
 CHAOS_SEED   ?=

@@ -15,7 +15,8 @@ func StandaloneInstall(t *testing.T) SparkInstall {
 	t.Helper()
 	version := os.Getenv(standaloneVariable)
 	if version == "" {
-		t.Skipf("%s is not set: run make -C test/e2e spark-compat or make -C test/bench spark", standaloneVariable)
+		t.Skipf("%s is not set: run make spark-doctests, make spark-compat or make -C test/bench spark",
+			standaloneVariable)
 	}
 	return FindSpark(t, version)
 }

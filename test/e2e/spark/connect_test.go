@@ -3,7 +3,6 @@
 package spark
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +16,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -389,51 +386,6 @@ func TestSparkConnect_FollowsReplacedRelease(t *testing.T) {
 	wantTraceback(t, client, smallQuery, "or getOrCreate() for a new one")
 	client.Want(t, newSession+"spark.version", strconv.Quote(next.Version))
 	client.Want(t, smallQuery, smallResult)
-}
-
-// The doctests expect the parallelism of local[4].
-func TestStandalone_SameConnectDoctests(t *testing.T) {
-	s, conf := e2e.StandaloneInstall(t), quickServers(t)
-	conf["spark.cores.max"], conf["spark.executor.cores"], conf["spark.default.parallelism"] = "3", "3", "4"
-	conf["spark.sql.shuffle.partitions"], conf["spark.executor.memory"] = "200", "1g"
-	conf["spark.dynamicAllocation.enabled"] = "false" // on both: two examples use barrier mode, which Spark refuses otherwise
-	s.Env = []string{"PYSPARK_PYTHON=" + e2e.ConnectPython(t)}
-	type outcome struct{ Failed, Attempted int }
-	run := func(url string) (outcomes map[string]outcome) {
-		out := filepath.Join(t.TempDir(), "out.json")
-		p := e2e.StartLogged(t, "doctests", nil, e2e.ConnectPython(t), e2e.SparkTestdata(t, "connect_doctests.py"), url, out)
-		e2e.Eventually(t, 20*time.Minute, "the doctests finish", func() string {
-			if p.Running() {
-				return "they are running"
-			}
-			return ""
-		})
-		p.Succeed(t)
-		if err := json.Unmarshal([]byte(e2e.ReadText(t, out)), &outcomes); err != nil {
-			t.Fatal(err)
-		}
-		return outcomes
-	}
-	c, url := newConnectCluster(t, s, conf)
-	proxied := run(url)
-	if err := c.Client.KillDrivers(t.Context(), ""); err != nil {
-		t.Fatal(err)
-	}
-	direct := run(s.StartConnectServer(t, e2e.SparkURL(c.Masters...), conf))
-	if diff := cmp.Diff(direct, proxied); diff != "" {
-		t.Errorf("outcomes (-direct +proxied):\n%s", diff)
-	}
-	var total outcome
-	for name, o := range direct {
-		total.Failed, total.Attempted = total.Failed+o.Failed, total.Attempted+o.Attempted
-		if o.Failed > 0 {
-			t.Logf("fails on Spark's own server: %s", name)
-		}
-	}
-	t.Logf("%d doctests: %+v", len(direct), total)
-	if total.Attempted < 300 || total.Failed*20 > total.Attempted {
-		t.Error("too few examples pass for the comparison to mean anything")
-	}
 }
 
 func TestSparkConnect_ArtifactsNeedAuthentication(t *testing.T) {

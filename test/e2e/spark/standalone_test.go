@@ -39,15 +39,13 @@ var compatExamples = [][]string{
 	{"mllib/svd_example.py"},
 }
 
-// Spark's examples and doctests give the same results on Hearth as on Standalone. Each example is an
+// Spark's examples give the same results on Hearth as on Standalone. Each example is an
 // application of its own. One executor with one core fixes the order of floating-point sums.
 func TestStandalone_SameResults(t *testing.T) {
 	s := e2e.StandaloneInstall(t)
-	master := s.StartMaster(t, e2e.SparkConf{"spark.master.rest.enabled": "false"}, "0")
 	c := e2e.NewSparkCluster(t, e2e.Size{Cores: 4}, s)
 	c.Run(t, "settings", "set", "policy=fifo").WantCode(t, 0) // which keeps Standalone's rules
-	urls := []string{master.AwaitLog(t, `Starting Spark master at (\S+)\n`)[1], e2e.SparkURL(c.Masters...)}
-	s.StartWorker(t, nil, urls[0]).AwaitLog(t, e2e.WorkerRegistered)
+	urls := []string{startStockCluster(t, s), e2e.SparkURL(c.Masters...)}
 
 	numpy := e2e.RepoPath(".cache/numpy")
 	s.Env = []string{"PYTHONPATH=" + numpy}
@@ -84,28 +82,6 @@ func TestStandalone_SameResults(t *testing.T) {
 					t.Error("the example printed nothing")
 				}
 			})
-		}
-	})
-	t.Run("doctests", func(t *testing.T) {
-		var names []string
-		for n, d := range drivers {
-			// The barrier doctests need four tasks to run at the same time.
-			d.StartContext(t, urls[n], e2e.SparkConf{"spark.default.parallelism": "4", "spark.cores.max": "4", "spark.executor.cores": "4"})
-			d.Decode(t, fmt.Sprintf("find_doctests(%q)", t.TempDir()), &names)
-		}
-		passed, failed := 0, []string{}
-		for _, name := range names {
-			t.Run(name, func(t *testing.T) {
-				if same(t, fmt.Sprintf("run_doctest(%q)", name)) == "[]" {
-					passed++
-				} else {
-					failed = append(failed, name)
-				}
-			})
-		}
-		t.Logf("%d doctests pass on both clusters; these fail: %v", passed, failed)
-		if passed <= 9*len(failed) {
-			t.Error("too few doctests pass for a meaningful comparison")
 		}
 	})
 }
