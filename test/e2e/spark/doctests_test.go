@@ -94,6 +94,8 @@ func doctestConf(t *testing.T) e2e.SparkConf {
 	t.Helper()
 	conf := quickServers(t)
 	conf["spark.sql.shuffle.partitions"] = "4"
+	// Whichever side of a join finishes first would be broadcast, and that decides the order of the rows.
+	conf["spark.sql.adaptive.autoBroadcastJoinThreshold"] = "-1"
 	conf["spark.dynamicAllocation.executorIdleTimeout"] = "1h" // one side is idle while the other runs a module
 	return conf
 }
