@@ -136,9 +136,9 @@ func TestScenario_Golden(t *testing.T) {
 		{"queues-cap", "1: A/0 w1=2, A/1 w1=2\n2: B/0 w1=1\n3: C/0 w1=1, C/1 w1=1, C/2 w1=1", "A RUNNING 4 [0 1], B RUNNING 1 [0], C RUNNING 3 [0 1 2]"},
 		{"gang", "2: B/0 w1=1\n3: A/0 w2=2, A/1 w2=2, A/2 w1=2", "A RUNNING 6 [0 1 2], B RUNNING 1 [0]"},
 		{"require-and-prefer", "3: A/0 w2=4\n4: B/0 w1=4", "A RUNNING 4 [0], B RUNNING 4 [0] why, C WAITING 0 [] why"},
-		// B/0 starts on busy cores, and is merged with B/1 into B/2. A/2 is what remains of A/1, until the overbooking ends.
+		// B/0 starts on busy cores, and is merged with B/1 into B/2.
 		{
-			"preempt-shell", "1: A/0 w1=4, A/1 w1=4\n2: A/1 for B, A/2 for A, A/2 w1=1, B/0 w1=1, B/1 w1=3, B/2 w1=4",
+			"preempt-shell", "1: A/0 w1=4, A/1 w1=4\n2: A/1 for B, B/0 w1=1, B/1 w1=3, B/2 w1=4",
 			"A RUNNING 4 [0], B RUNNING 4 [2]",
 		},
 		{
