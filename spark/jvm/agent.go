@@ -1,18 +1,13 @@
 package jvm
 
-import (
-	"strings"
-	"sync"
-)
+import "strings"
 
 // AgentJarName ends the file name of every copy of AgentJar.
 const AgentJarName = ".hearth-agent.jar"
 
-var agentJar = sync.OnceValue(func() []byte { return read("hearth-spark.jar") })
-
 // AgentJar returns the jar with the Java agent and all other classes, which serves all supported releases. `make java`
-// builds it. The caller must not modify it.
-func AgentJar() []byte { return agentJar() }
+// builds it.
+func AgentJar() []byte { return read("hearth-spark.jar") }
 
 // Feature names a part of the agent that is off unless AgentOption lists it.
 type Feature string

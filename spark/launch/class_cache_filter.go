@@ -28,7 +28,7 @@ func (in *Installation) excludeUnsafeClasses(dir, classList, stubs string) error
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	list, err := root.ReadFile(classList)
 	if err != nil {
 		return err

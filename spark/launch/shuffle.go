@@ -36,7 +36,9 @@ type Shuffle struct {
 func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 	jar := jvm.Jar()
 	jar.Mode = 0o644 // the service's account does not own it
-	classPath := []string{filepath.Join(s.Dir, jar.Name), in.Env["SPARK_DAEMON_CLASSPATH"], in.Env["SPARK_DIST_CLASSPATH"]}
+	classPath := []string{
+		filepath.Join(s.Dir, jar.Name), in.Env["SPARK_DAEMON_CLASSPATH"], in.Env["SPARK_DIST_CLASSPATH"],
+	}
 	classPath = slices.DeleteFunc(classPath, func(entry string) bool { return entry == "" })
 	env := Env{
 		"TMPDIR": s.TempDir,

@@ -92,7 +92,7 @@ func (r Request) WithEnvForExecutors() Request {
 	return r
 }
 
-// checkNoStockVar refuses the switch as a variable. It would do nothing, and so seem to show that Hearth is not at fault.
+// checkNoStockVar refuses the switch as a variable. It would do nothing, and so seem to clear Hearth of a fault.
 func (r Request) checkNoStockVar() error {
 	value, set := r.Env[sparkconf.StockVar]
 	if !set || sparkconf.IsStock(r.Properties) {

@@ -390,10 +390,10 @@ func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
 // already knows the cause, such as a memory limit, knownCause is set and the exit code is not interpreted.
 func (t *Table) sparkCause(e *executor, x supervisor.Exit, knownCause model.ReasonCode) (found diagnose.Finding) {
 	code := diagnose.SignalCode(x.Signal)
-	switch syscall.Signal(x.Signal) { // after any other signal, a JVM prints nothing, so an error in its log is older
+	switch x.Signal { // after any other signal, a JVM prints nothing, so an error in its log is older
 	case 0:
 		found, code = t.SparkCause(e.ref, x.Code), x.Code
-	case syscall.SIGABRT: // a JVM reports a crash, and then aborts
+	case int(syscall.SIGABRT): // a JVM reports a crash, and then aborts
 		found = t.SparkCause(e.ref, code)
 	}
 	if knownCause != "" {

@@ -47,7 +47,8 @@ var stockDifferences = []difference{
 	},
 	{
 		"has `spark-submit`'s Java options and `PYTHONHASHSEED`",
-		`driver word "(--add-(opens|modules)=|--enable-native-access=|-XX:\+IgnoreUnrecognizedVMOptions|-D(io.netty|jdk.reflect|derby)\.)\S*": (<none> -> "x"|"x" -> "xx")`,
+		`driver word "(--add-(opens|modules)=|--enable-native-access=|-XX:\+IgnoreUnrecognizedVMOptions|-D(io.netty|jdk.reflect|derby)\.)\S*": ` +
+			`(<none> -> "x"|"x" -> "xx")`,
 	},
 	{"has `spark-submit`'s Java options and `PYTHONHASHSEED`", `driver variable PYTHONHASHSEED: <none>`},
 	{"has its address and cores as properties", `property spark.driver.(host|bindAddress|cores): <none>`},
