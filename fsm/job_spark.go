@@ -121,7 +121,7 @@ func (t *tx) hasLaterContext(d, a *model.Job) bool {
 // OverheadMiB returns the part of an active process's memory that is model.Overhead.
 func (v *View) OverheadMiB(e *model.Executor) int64 {
 	if a, ok := v.Job(e.Job); ok {
-		return a.Profiles[e.Profile].Overhead.MiB()
+		return a.Profiles[e.Profile].WithCores(e.Cores).Overhead.MiB()
 	}
 	return 0
 }

@@ -168,6 +168,21 @@ func TestKillJob_KillsSparkDriver(t *testing.T) {
 	w.wantOutcome(app, model.JobKilled, exitKilled)
 }
 
+// The worker subtracts this overhead from the executor's memory to find its heap.
+func TestSparkOverhead_ShrinksWithTheExecutor(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	w.must(setting(model.SettingPolicy, "fair"))
+	spec := sparkSpec()
+	spec.Profile = model.Profile{Cores: 4, MinCores: 1, MemoryMiB: 8000, MinOverheadMiB: 384}.WithOverhead(model.Overhead{BaseMiB: 800})
+	app := w.must(regApp(spec)).Job
+	for cores, want := range map[int]int64{1: 384, 3: 662, 4: 800} {
+		if got := w.v().OverheadMiB(&model.Executor{Job: app, Cores: cores}); got != want {
+			t.Errorf("%d cores have an overhead of %d MiB, want %d", cores, got, want)
+		}
+	}
+}
+
 func TestSparkOverhead_SettingAppliesAtSubmission(t *testing.T) {
 	t.Parallel()
 	p := model.Profile{Cores: 1, MemoryMiB: 500}.WithOverhead(model.Overhead{BaseMiB: 100, OffHeapMiB: 20, PySparkMiB: 3})

@@ -9,6 +9,9 @@ import (
 // would on Standalone.
 const MinHeapMiB = 1024
 
+// DefaultSparkMiB is the memory of a driver or an executor that has Spark's default heap and overhead.
+const DefaultSparkMiB = MinHeapMiB + 384
+
 // Elastic reports whether Cores is only a maximum. An executor may then have any multiple of MinCores up to it.
 func (p Profile) Elastic() bool { return p.MinCores > 0 }
 
@@ -33,29 +36,47 @@ func (p Profile) CoresWithin(limit int) int {
 }
 
 // WithCores returns the fixed size of one executor that has the given cores. The heap of an Elastic profile shrinks
-// in proportion, down to MinHeapMiB, unless it has a FixedHeap. The overhead stays. For example, 4 cores with a heap
-// of 8 GiB become 1 core with a heap of 2 GiB.
+// in proportion, down to MinHeapMiB, unless it has a FixedHeap. Its overhead shrinks too, down to MinOverheadMiB. For
+// example, 4 cores with a heap of 8 GiB and 819 MiB of overhead become 1 core with 2 GiB and 384 MiB.
 func (p Profile) WithCores(cores int) Profile {
 	if p.Elastic() && !p.FixedHeap && cores < p.Cores {
 		fullMiB := p.HeapMiB()
 		heapMiB := max(fullMiB*int64(cores)/int64(p.Cores), min(fullMiB, MinHeapMiB))
+		p.Overhead.BaseMiB = p.baseOverheadMiB(cores)
 		p.MemoryMiB = heapMiB + p.Overhead.MiB()
 	}
-	p.Cores, p.MinCores, p.FixedHeap = cores, 0, false
+	p.Cores, p.MinCores, p.FixedHeap, p.MinOverheadMiB = cores, 0, false, 0
 	return p
+}
+
+// baseOverheadMiB returns the Overhead.BaseMiB of an Elastic profile's executor that has the given cores. It rises in
+// a straight line from the smallest executor to the full one, and is rounded up, so that merging executors never needs
+// more overhead than they had together.
+func (p Profile) baseOverheadMiB(cores int) int64 {
+	fullMiB := p.Overhead.BaseMiB
+	if p.MinOverheadMiB == 0 || p.MinOverheadMiB >= fullMiB {
+		return fullMiB
+	}
+	missingCores := int64(p.Cores - max(cores, p.MinCores))
+	onTheLine := fullMiB - (fullMiB-p.MinOverheadMiB)*missingCores/int64(p.Cores-p.MinCores)
+	inProportion := fullMiB - fullMiB*missingCores/int64(p.Cores)
+	return max(onTheLine, inProportion)
 }
 
 // Smallest returns the fixed size of the smallest executor that can start.
 func (p Profile) Smallest() Profile { return p.WithCores(p.FewestCores()) }
 
 func (p Profile) validateElastic() []error {
-	if p.MinCores == 0 && !p.FixedHeap {
+	if p.MinCores == 0 && !p.FixedHeap && p.MinOverheadMiB == 0 {
 		return nil
+	}
+	if p.MinOverheadMiB < 0 {
+		return []error{fmt.Errorf("%w: min_overhead_mib %d: must not be negative", ErrInvalid, p.MinOverheadMiB)}
 	}
 	dividesCores := p.MinCores > 0 && p.MinCores < p.Cores && p.Cores%p.MinCores == 0
 	if !dividesCores || len(p.Resources) > 0 {
 		return []error{fmt.Errorf("%w: min_cores %d: must be a smaller divisor of the executor's %d cores, "+
-			"and the executor must have no named resources; omit min_cores and fixed_heap",
+			"and the executor must have no named resources; omit min_cores, fixed_heap and min_overhead_mib",
 			ErrInvalid, p.MinCores, p.Cores)}
 	}
 	return nil

@@ -23,6 +23,24 @@ func TestProfile_HeapShrinksWithTheCores(t *testing.T) {
 	}
 }
 
+func TestProfile_MergingNeedsNoMoreOverhead(t *testing.T) {
+	t.Parallel()
+	for fullMiB := int64(384); fullMiB < 4000; fullMiB++ {
+		p := Profile{Cores: 4, MinCores: 1, MemoryMiB: 8192, MinOverheadMiB: max(384, fullMiB/4)}.WithOverhead(Overhead{BaseMiB: fullMiB})
+		overhead := func(cores ...int) (mib int64) {
+			for _, n := range cores {
+				mib += p.WithCores(n).Overhead.MiB()
+			}
+			return mib
+		}
+		for _, merge := range [][2][]int{{{1, 1}, {2}}, {{2, 1}, {3}}, {{2, 2}, {4}}, {{3, 1}, {4}}, {{3, 2}, {4, 1}}, {{3, 3}, {4, 2}}} {
+			if before, after := overhead(merge[0]...), overhead(merge[1]...); after > before {
+				t.Fatalf("%+v: executors of %v cores have %d MiB, but those of %v need %d", p, merge[0], before, merge[1], after)
+			}
+		}
+	}
+}
+
 func TestProfile_RejectsMinCoresThatDoNotDivideItsCores(t *testing.T) {
 	t.Parallel()
 	for _, p := range []Profile{
@@ -31,6 +49,8 @@ func TestProfile_RejectsMinCoresThatDoNotDivideItsCores(t *testing.T) {
 		{Cores: 4, MinCores: 4},
 		{Cores: 0, MinCores: 1},
 		{Cores: 4, FixedHeap: true},
+		{Cores: 4, MinOverheadMiB: 384},
+		{Cores: 4, MinCores: 1, MinOverheadMiB: -1},
 		{Cores: 4, MinCores: 1, Resources: map[string]int{"gpu": 1}},
 	} {
 		p.MemoryMiB = 1024

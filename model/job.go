@@ -22,6 +22,8 @@ type Profile struct {
 	// FixedHeap is set with it if the user has named the heap, which then never shrinks.
 	MinCores  int
 	FixedHeap bool
+	// MinOverheadMiB is the Overhead.BaseMiB of the smallest executor of an Elastic profile. At 0, it does not shrink.
+	MinOverheadMiB int64
 }
 
 // Clone returns a deep copy.

@@ -50,17 +50,18 @@ func ProfileToProto(p model.Profile) *replogv1.Profile {
 	return &replogv1.Profile{
 		Cores: int32(p.Cores), MemoryMib: p.MemoryMiB, Resources: resources,
 		BaseOverheadMib: p.Overhead.BaseMiB, OffHeapMib: p.Overhead.OffHeapMiB, PysparkMib: p.Overhead.PySparkMiB,
-		MinCores: int32(p.MinCores), FixedHeap: p.FixedHeap,
+		MinCores: int32(p.MinCores), FixedHeap: p.FixedHeap, MinOverheadMib: p.MinOverheadMiB,
 	}
 }
 
 // ProfileFromProto is the inverse of ProfileToProto.
 func ProfileFromProto(p *replogv1.Profile) model.Profile {
 	return model.Profile{
-		Cores:     int(p.GetCores()),
-		MemoryMiB: p.GetMemoryMib(),
-		MinCores:  int(p.GetMinCores()),
-		FixedHeap: p.GetFixedHeap(),
+		Cores:          int(p.GetCores()),
+		MemoryMiB:      p.GetMemoryMib(),
+		MinCores:       int(p.GetMinCores()),
+		FixedHeap:      p.GetFixedHeap(),
+		MinOverheadMiB: p.GetMinOverheadMib(),
 		Overhead: model.Overhead{
 			BaseMiB: p.GetBaseOverheadMib(), OffHeapMiB: p.GetOffHeapMib(), PySparkMiB: p.GetPysparkMib(),
 		},

@@ -3322,6 +3322,7 @@ func modelProfileToPClusterv1Profile(source model.Profile) *v1.Profile {
 	clusterv1Profile.Overhead = modelOverheadToPClusterv1Overhead(source.Overhead)
 	clusterv1Profile.MinCores = encodeInt(source.MinCores)
 	clusterv1Profile.FixedHeap = source.FixedHeap
+	clusterv1Profile.MinOverheadMib = source.MinOverheadMiB
 	return &clusterv1Profile
 }
 
@@ -3933,6 +3934,7 @@ func pClusterv1ProfileToModelProfile(source *v1.Profile) model.Profile {
 		}
 		modelProfile.MinCores = decodeInt((*source).MinCores)
 		modelProfile.FixedHeap = (*source).FixedHeap
+		modelProfile.MinOverheadMiB = (*source).MinOverheadMib
 	}
 	return modelProfile
 }

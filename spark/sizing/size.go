@@ -55,12 +55,12 @@ func (s Site) MakeElastic(r Request, p model.Profile, d Defaults) model.Profile 
 	if !r.mayShrink(d) {
 		return p
 	}
-	const sparksDefaultMiB = model.MinHeapMiB + 384 // with the overhead
-	perCoreMiB := max(typical(s.suitable(r), memoryPerCore)*3/2, sparksDefaultMiB)
+	perCoreMiB := max(typical(s.suitable(r), memoryPerCore)*3/2, model.DefaultSparkMiB)
 	taskCores := max(r.TaskCores, 1)
 	for cores := taskCores; cores < p.Cores; cores += taskCores {
 		elastic := p
 		elastic.MinCores, elastic.FixedHeap = cores, d.HeapMiB == 0
+		elastic.MinOverheadMiB = r.OverheadMiB(elastic.Smallest().HeapMiB()) - p.Overhead.OffHeapMiB - p.Overhead.PySparkMiB
 		if p.Cores%cores == 0 && elastic.Smallest().MemoryMiB <= int64(cores)*perCoreMiB {
 			return elastic
 		}

@@ -248,6 +248,7 @@ func TestMakeElastic_OnlyForDefaultCores(t *testing.T) {
 		"a GPU":                {Request{Resources: map[string]int{"gpu": 1}}, both, 0, false},
 		"a gang":               {Request{MinExecutors: 2}, both, 0, false},
 	} {
+		c.r.OverheadMiB = func(int64) int64 { return 0 }
 		got := cluster(worker(8, 64)).MakeElastic(c.r, model.Profile{Cores: 4, MemoryMiB: 11200}, Defaults{Size: c.defaults})
 		if got.MinCores != c.minCores || got.FixedHeap != c.fixedHeap || got.Validate() != nil {
 			t.Errorf("%s: got %+v, want MinCores %d and FixedHeap %t", name, got, c.minCores, c.fixedHeap)

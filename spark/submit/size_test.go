@@ -67,6 +67,33 @@ func TestSizeExecutors_FillsInOnlyWhatIsUnset(t *testing.T) {
 	}
 }
 
+func TestSizeExecutors_SmallerExecutorHasTheOverheadOfItsHeap(t *testing.T) {
+	type props = map[string]string
+	for name, c := range map[string]struct {
+		set  props
+		want [3]int64 // the base overhead with 1, 2 and 4 cores
+	}{
+		"nothing":          {nil, [3]int64{384, 630, 1120}},
+		"a named overhead": {props{"spark.executor.memoryOverhead": "2g"}, [3]int64{2048, 2048, 2048}},
+		"a named minimum":  {props{"spark.executor.minMemoryOverhead": "800m"}, [3]int64{800, 907, 1120}},
+		"a named factor":   {props{"spark.executor.memoryOverheadFactor": "0.5"}, [3]int64{1032, 2064, 4128}},
+		"a named heap":     {props{sizing.MemoryProperty: "5000m"}, [3]int64{500, 500, 500}},
+		"Python's memory":  {props{"spark.executor.pyspark.memory": "1g"}, [3]int64{384, 600, 1030}},
+	} {
+		spec, err := Request{Resource: "job.py", Properties: c.set}.Spec([]string{"m:7077"})
+		if err == nil {
+			_, err = SizeExecutors(&spec, largeSite())
+		}
+		var got [3]int64
+		for i, cores := range []int{1, 2, 4} {
+			got[i] = spec.ExecutorProfile.WithCores(cores).Overhead.BaseMiB
+		}
+		if err != nil || got != c.want {
+			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.want)
+		}
+	}
+}
+
 func TestSizeExecutors_UsesTheShuffleService(t *testing.T) {
 	site := largeSite()
 	site.Workers[0].Labels[model.SparkVersionLabel("4.3.0")] = model.SparkLabelValue

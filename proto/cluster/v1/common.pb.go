@@ -442,9 +442,11 @@ type Profile struct {
 	// If set, cores is a maximum, and a Spark executor may have any multiple of min_cores up to it.
 	MinCores int64 `protobuf:"varint,5,opt,name=min_cores,json=minCores,proto3" json:"min_cores,omitempty"`
 	// Such an executor keeps the whole heap, which otherwise shrinks with its cores.
-	FixedHeap     bool `protobuf:"varint,6,opt,name=fixed_heap,json=fixedHeap,proto3" json:"fixed_heap,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FixedHeap bool `protobuf:"varint,6,opt,name=fixed_heap,json=fixedHeap,proto3" json:"fixed_heap,omitempty"`
+	// If set, the base overhead of such an executor shrinks with its cores, down to this.
+	MinOverheadMib int64 `protobuf:"varint,7,opt,name=min_overhead_mib,json=minOverheadMib,proto3" json:"min_overhead_mib,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Profile) Reset() {
@@ -517,6 +519,13 @@ func (x *Profile) GetFixedHeap() bool {
 		return x.FixedHeap
 	}
 	return false
+}
+
+func (x *Profile) GetMinOverheadMib() int64 {
+	if x != nil {
+		return x.MinOverheadMib
+	}
+	return 0
 }
 
 // The parts of a Spark process's memory that are not heap.
@@ -1981,7 +1990,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\tHeartbeat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\"#\n" +
 	"\tAddresses\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x02\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xe4\x02\n" +
 	"\aProfile\x12\x14\n" +
 	"\x05cores\x18\x01 \x01(\x03R\x05cores\x12\x1d\n" +
 	"\n" +
@@ -1990,7 +1999,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\boverhead\x18\x04 \x01(\v2\x1b.hearth.cluster.v1.OverheadR\boverhead\x12\x1b\n" +
 	"\tmin_cores\x18\x05 \x01(\x03R\bminCores\x12\x1d\n" +
 	"\n" +
-	"fixed_heap\x18\x06 \x01(\bR\tfixedHeap\x1a<\n" +
+	"fixed_heap\x18\x06 \x01(\bR\tfixedHeap\x12(\n" +
+	"\x10min_overhead_mib\x18\a \x01(\x03R\x0eminOverheadMib\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"h\n" +

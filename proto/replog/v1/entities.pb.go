@@ -1524,10 +1524,11 @@ type Profile struct {
 	OffHeapMib      int64 `protobuf:"varint,5,opt,name=off_heap_mib,json=offHeapMib,proto3" json:"off_heap_mib,omitempty"`
 	PysparkMib      int64 `protobuf:"varint,6,opt,name=pyspark_mib,json=pysparkMib,proto3" json:"pyspark_mib,omitempty"`
 	// See model.Profile.Elastic.
-	MinCores      int32 `protobuf:"varint,7,opt,name=min_cores,json=minCores,proto3" json:"min_cores,omitempty"`
-	FixedHeap     bool  `protobuf:"varint,8,opt,name=fixed_heap,json=fixedHeap,proto3" json:"fixed_heap,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MinCores       int32 `protobuf:"varint,7,opt,name=min_cores,json=minCores,proto3" json:"min_cores,omitempty"`
+	FixedHeap      bool  `protobuf:"varint,8,opt,name=fixed_heap,json=fixedHeap,proto3" json:"fixed_heap,omitempty"`
+	MinOverheadMib int64 `protobuf:"varint,9,opt,name=min_overhead_mib,json=minOverheadMib,proto3" json:"min_overhead_mib,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Profile) Reset() {
@@ -1614,6 +1615,13 @@ func (x *Profile) GetFixedHeap() bool {
 		return x.FixedHeap
 	}
 	return false
+}
+
+func (x *Profile) GetMinOverheadMib() int64 {
+	if x != nil {
+		return x.MinOverheadMib
+	}
+	return 0
 }
 
 type ProcessCommand struct {
@@ -6561,7 +6569,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"spark_addr\x18\n" +
 	" \x01(\tR\tsparkAddr\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\"\xa9\x02\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\xd3\x02\n" +
 	"\aProfile\x12\x14\n" +
 	"\x05cores\x18\x01 \x01(\x05R\x05cores\x12\x1d\n" +
 	"\n" +
@@ -6574,7 +6582,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"pysparkMib\x12\x1b\n" +
 	"\tmin_cores\x18\a \x01(\x05R\bminCores\x12\x1d\n" +
 	"\n" +
-	"fixed_heap\x18\b \x01(\bR\tfixedHeap\"H\n" +
+	"fixed_heap\x18\b \x01(\bR\tfixedHeap\x12(\n" +
+	"\x10min_overhead_mib\x18\t \x01(\x03R\x0eminOverheadMib\"H\n" +
 	"\x0eProcessCommand\x12\x12\n" +
 	"\x04argv\x18\x01 \x03(\tR\x04argv\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\tR\x03env\x12\x10\n" +
