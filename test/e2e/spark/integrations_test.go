@@ -219,9 +219,17 @@ func (g *guide) followHistoryLink(t *testing.T, a api.JobView) {
 	g.await(t, "the History Server shows "+a.Name, func() string {
 		page := g.client.shell(t, g.user,
 			curl+`--cacert ca.pem -H "Authorization: Bearer $(cat *.token)" https://10.0.0.1:8080/jobs/`+string(a.ID))
-		if m := link.FindStringSubmatch(page); m != nil {
-			page = g.client.shell(t, g.user, curl+m[1]+" 2>&1 || true") // the server may still be starting
+		m := link.FindStringSubmatch(page)
+		if m == nil {
+			return e2e.Clip(page)
 		}
+		// If Spark 4.1 is asked for an application before it has scanned the log, it caches a page without the name.
+		server, _, _ := strings.Cut(m[1], "/history/")
+		listed := g.client.shell(t, g.user, curl+server+"/api/v1/applications 2>&1 || true") // it may still be starting
+		if !strings.Contains(listed, a.Name) {
+			return e2e.Clip(listed)
+		}
+		page = g.client.shell(t, g.user, curl+m[1])
 		if !strings.Contains(page, a.Name+" - Spark Jobs") {
 			return e2e.Clip(page)
 		}
