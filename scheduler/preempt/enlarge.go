@@ -16,8 +16,13 @@ func (s *Search) widenHolds(req *request, narrow draft) draft {
 	if req.Size.Elastic() {
 		app := s.trial.Job(req.Claimant)
 		mostCores = min(mostCores, s.trial.Levels.CoresBelowLevel(app, model.CoresWithHolds(app)))
-		// It can get the other cores on any worker. A job that fell below its level here would only claim them again.
-		req.spares = func(e *model.Executor) bool { return !slices.Contains(narrow.victims, e) && s.neededForLevel(e) }
+		req.spares = func(e *model.Executor) bool {
+			if slices.Contains(narrow.victims, e) {
+				return false
+			}
+			// It can get the other cores on any worker. A job that fell below its level here would only claim them again.
+			return s.neededForLevel(e) || s.couldWaitForTasksOf(req, e)
+		}
 	}
 	widerSizes := req.Size.CoresWithin(mostCores)/step - 1
 	widest := narrow

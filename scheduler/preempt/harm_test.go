@@ -65,7 +65,7 @@ func TestHarm_ShortJobsDisturbNobody(t *testing.T) {
 
 func TestHarm_JobThatAsksForOneExecutorStartsWithOne(t *testing.T) {
 	t.Parallel()
-	tm := smallTeam(t)
+	tm := newTeam(newCluster(t), 4096, 8, 8, 8, 8) // each has the spare memory for one core
 	tm.start(tasksOf("ann", 120))
 	tm.run(30)
 	job := tm.start(sparkJob{user: "bob", tasks: 4, taskSeconds: 40})
@@ -87,8 +87,8 @@ func TestHarm_LongCompetitorWaitsForTasksAndThenLeavesFullExecutors(t *testing.T
 		tm.run(30)
 		other := tm.start(tasksOf(competitor, 5))
 		tm.run(30)
-		if tm.cores(other) < 4 || tm.victims > 0 || tm.paused() > 0 {
-			t.Errorf("%s should grow in the free memory, and disturb nobody yet: %s", competitor, tm.layout())
+		if tm.cores(other) != 3 || tm.victims > 0 || tm.paused() > 0 {
+			t.Errorf("%s should grow to a core on each worker, and disturb nobody yet: %s", competitor, tm.layout())
 		}
 		tm.settles(fmt.Sprintf("ann:11 %s:11", competitor))
 		tm.stop(other)
@@ -306,6 +306,37 @@ func TestHarm_UsersArriveTogether(t *testing.T) {
 			t.Errorf("three users cost ann %d tasks", long.lostTasks)
 		}
 		tm.settles("ann:23")
+	}
+}
+
+func TestHarm_GrowingJobLeavesMemoryForTheNextStart(t *testing.T) {
+	t.Parallel()
+	for _, cores := range [][]int{{16}, {8, 8, 8}, {32, 32}} {
+		tm := newTeam(newCluster(t), 4096, cores...)
+		long := tm.start(tasksOf("ann", 540))
+		tm.run(30)
+		growing := tm.start(tasksOf("bob", 540))
+		tm.run(50)
+		tm.finish(tm.start(shortJob("cy")))
+		if tm.cores(growing) < 2 || long.lostTasks+growing.lostTasks > 0 {
+			t.Errorf("%v: ann has lost %d tasks and bob %d, on %s", cores, long.lostTasks, growing.lostTasks, tm.layout())
+		}
+	}
+}
+
+// Ann's executors fill the memory, so Bob's first core costs her a task. His further cores must wait for her tasks.
+func TestHarm_StartKillsNoTaskForMoreCores(t *testing.T) {
+	t.Parallel()
+	tm := newTeam(newCluster(t), 4096, 8)
+	long := tm.start(sparkJob{
+		user: "ann", mode: clientMode, tasks: endless, taskSeconds: 120,
+		conf: "spark.executor.cores=1 spark.executor.memory=3700m",
+	})
+	tm.run(30)
+	other := tm.start(sparkJob{user: "bob", mode: clientMode, tasks: endless, taskSeconds: 5})
+	tm.settles("ann:4 bob:4")
+	if long.lostTasks != 1 || other.lostTasks > 0 {
+		t.Errorf("ann has lost %d tasks and bob %d, want 1 and 0", long.lostTasks, other.lostTasks)
 	}
 }
 

@@ -192,21 +192,24 @@ func (s *Search) holdersOn(id model.WorkerID) []*model.Job {
 
 // coresToOverbook returns the cores of the process that a request may start on a worker, or 0.
 //
-// A first executor takes at most half of the free memory, unless even the smallest needs more. It may turn out to be
-// all that a short job needs, and the next job should find memory too.
+// A job that finds no free memory for its start kills running tasks, so every worker keeps the memory to start one more
+// job: a driver, and an executor like this job's smallest. Only a job's first process may take that reserve, and only
+// at its smallest size.
 func (s *Search) coresToOverbook(req *request, w *worker) int {
 	job, freeMiB := s.trial.Job(req.Claimant), s.trial.FreeMiB(w.ID)-s.memoryForHandover(w)
+	smallestMiB := req.MinProcess().MemoryMiB
+	usableMiB := freeMiB - model.DefaultSparkMiB - smallestMiB
 	var most int
 	if model.CoresWithHolds(job) == 0 {
 		most = max(s.trial.Levels.OfJob(job), req.MinCores())
-		freeMiB = min(freeMiB, max(freeMiB/2, req.MinProcess().MemoryMiB))
+		usableMiB = max(usableMiB, min(smallestMiB, freeMiB))
 	} else {
 		most = s.coresToBorrow(job, w)
 	}
 	most = min(most, req.MaxTotalCores, s.coresLeftToBook(w), s.coresBesideDrivers(w))
 	for cores := req.Size.CoresWithin(most); cores > 0; cores -= req.MinCores() {
 		size := req.Size.Amount(cores)
-		if size.MemoryMiB <= freeMiB && s.trial.WithinLimits(req.Tenant, size) {
+		if size.MemoryMiB <= usableMiB && s.trial.WithinLimits(req.Tenant, size) {
 			return cores
 		}
 		if !req.Size.Resizable() {

@@ -60,6 +60,15 @@ func (s *Search) awaitsTasksOf(req *request, process *model.Executor) bool {
 	return s.stage != anyVictims && !s.isReady(process)
 }
 
+// couldWaitForTasksOf reports whether a request is for a Spark job's first executor, and the job will wait for the tasks
+// of a process as soon as it has that executor. It must then not kill those tasks just to start with more cores.
+func (s *Search) couldWaitForTasksOf(req *request, process *model.Executor) bool {
+	claimant, job := s.trial.Job(req.Claimant), s.trial.Job(process.Job)
+	willBePatient := req.CannotRun && !claimant.AwaitsBarrier && SharesCores(claimant, req.Profile)
+	isPeer := s.queueOf(job).Priority == s.queueOf(claimant).Priority
+	return willBePatient && isPeer && process.State.Live() && !s.isReady(process)
+}
+
 // isReady reports whether a live process can stop without a pause, or without a longer one.
 func (s *Search) isReady(process *model.Executor) bool {
 	if process.Paused() {

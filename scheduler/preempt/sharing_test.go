@@ -219,7 +219,7 @@ func TestSharing_FourthUserGetsAnExecutor(t *testing.T) {
 	}
 	tm.settles("ann:7 bob:7 cy:7")
 	small := tm.start(sparkJob{user: "dee", tasks: 1, taskSeconds: endless})
-	tm.settles("ann:5 bob:5 cy:6 dee:4")
+	tm.settles("ann:6 bob:5 cy:5 dee:4")
 	tm.stop(small)
 	tm.settles("ann:7 bob:7 cy:7")
 }
@@ -247,7 +247,7 @@ func TestSharing_JobsOfDifferentSizes(t *testing.T) {
 	for _, tc := range []struct{ first, second, want string }{
 		{"spark.executor.cores=4", "", "ann:12 ann:10"},
 		{"", "spark.executor.cores=4", "ann:14 ann:8"},
-		{"spark.executor.cores=4", "spark.executor.cores=2", "ann:12 ann:12"},
+		{"spark.executor.cores=4", "spark.executor.cores=2", "ann:12 ann:10"},
 		{"spark.executor.memory=4g", "", "ann:11 ann:11"},
 		{"", "spark.task.cpus=2", "ann:10 ann:12"},
 	} {
