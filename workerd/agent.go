@@ -84,7 +84,8 @@ type agent struct {
 	shipper        *logship.Shipper
 	skipArchive    bool // simulated processes have no logs; see Deps.NoOutput
 	python         python.Builder
-	buildExits     sync.Map // for each running Python build's key, a chan supervisor.Exit with capacity 1
+	pythonReport   sync.Mutex // held by reportPython, so that an older result cannot replace a newer one
+	buildExits     sync.Map   // for each running Python build's key, a chan supervisor.Exit with capacity 1
 	stager         *launcher.Stager
 	localRoots     *diskspace.LocalRoots
 	localOutput    *localoutput.Finder

@@ -108,6 +108,9 @@ func (w *Worker) addChecks(group *lifecycle.Group, p *parts) {
 	if len(p.spark.Installed) > 0 {
 		group.Add("Spark installations", func(ctx context.Context) error { return w.watchSpark(ctx, p) }, nil)
 	}
+	if p.agent.python.AddsPackages() {
+		group.Add("PySpark's packages", func(ctx context.Context) error { return w.watchPython(ctx, p.agent) }, nil)
+	}
 	if len(w.cfg.Discovery) > 0 {
 		group.Add("resource discovery", func(ctx context.Context) error { return w.watchResources(ctx, p) }, nil)
 	}

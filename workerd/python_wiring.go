@@ -7,14 +7,20 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/python/uv"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
+
+// pythonRetryIntervals is the time between two attempts to install PySpark's packages, in units of
+// Config.HealthInterval. It amounts to five minutes.
+const pythonRetryIntervals = 10
 
 // setUpPython looks for uv, which gives the worker model.CapabilityPython.
 func (w *Worker) setUpPython(_ context.Context, p *parts) error {
@@ -30,8 +36,38 @@ func (w *Worker) setUpPython(_ context.Context, p *parts) error {
 	p.agent.python.Config = python.Config{
 		Tool: tool, Worker: p.id.ID, BootID: p.id.BootID, Environ: environ,
 		Accounts: p.accounts, Cache: p.pythonCache, SelectSpark: p.spark.Select, Log: w.log,
+		DataDir: w.cfg.DataDir, Sparks: p.spark.Installed,
+	}
+	if a := p.agent; a.python.AddsPackages() { // so that the first offer has a recorded failure
+		a.setHealth(&a.health.python, a.python.SupplementFailure())
 	}
 	return nil
+}
+
+// watchPython keeps the report on PySpark's packages current until ctx is canceled. It polls the record of failures,
+// because "hearth cluster install" changes that while the worker runs. It retries a failed build immediately, because
+// a new index or proxy takes a restart, and then periodically.
+func (w *Worker) watchPython(ctx context.Context, a *agent) error {
+	var retries sync.WaitGroup
+	defer retries.Wait()
+	retries.Go(func() {
+		for ctx.Err() == nil {
+			a.python.RetrySupplements(ctx, &launching{agent: a})
+			_ = retry.Sleep(ctx, pythonRetryIntervals*w.cfg.HealthInterval)
+		}
+	})
+	for retry.Sleep(ctx, min(sparkCheckInterval, w.cfg.HealthInterval)) == nil {
+		a.reportPython(ctx)
+	}
+	return nil
+}
+
+// reportPython updates the offer from the record of failures. It may block, so the event loop must not call it.
+func (a *agent) reportPython(ctx context.Context) {
+	a.pythonReport.Lock()
+	defer a.pythonReport.Unlock()
+	failure := a.python.SupplementFailure()
+	_ = a.do(ctx, func() { a.setHealth(&a.health.python, failure) }) // if ctx is canceled, the next call reports it
 }
 
 // preparePython finds or builds the process's Python environment. Like fetchArtifacts, it holds no start slot.
@@ -41,9 +77,8 @@ func (l *launching) preparePython(ctx context.Context) (err error) {
 	}
 	own := python.Launch{Request: l.request, User: l.user, Secrets: l.secrets, Agent: l}
 	l.pythonEnv, err = l.python.Prepare(ctx, own)
-	if l.request.Spec.UsesSpark() && l.python.HasUV() {
-		// If the launch has been canceled, the next one reports the result.
-		_ = l.do(ctx, func() { l.setHealth(&l.health.python, l.python.SupplementFailure()) })
+	if l.request.Spec.UsesSpark() && l.python.AddsPackages() {
+		l.reportPython(ctx)
 	}
 	return err
 }

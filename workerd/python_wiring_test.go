@@ -119,3 +119,56 @@ func TestSparkExecutor_OfferReportsPackagesThatCannotBeInstalled(t *testing.T) {
 		}
 	}
 }
+
+// No job runs. The interpreter counts its starts, and takes the place of uv too.
+func TestWorker_ReportsRecordedPackagesUntilTheyCanBeInstalled(t *testing.T) {
+	testtier.Real(t)
+	dir, packages := t.TempDir(), t.TempDir()
+	interpreter := filepath.Join(dir, "python3")
+	writeScript(t, interpreter, fmt.Sprintf(`echo >>%s/starts
+		[ "$2" = compare ] && { echo %[2]s >%[3]s; [ -e %[2]s/pandas ] || echo 'basic pandas>=2'; exit; }
+		[ -e %[1]s/index ] || { echo >>%[1]s/failures; exit 2; }
+		[ "$1" != venv ] || { mkdir -p venv/bin; ln -s /bin/true venv/bin/python; }`, dir, packages, uv.SearchPathFile))
+	count := func(name string) int {
+		data, _ := os.ReadFile(filepath.Join(dir, name))
+		return len(data)
+	}
+	leader := newFakeLeader(t)
+	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
+	r.cfg.Spark.Homes, r.cfg.HealthInterval = []string{newSparkHome(t, "PYSPARK_PYTHON="+interpreter)}, 5*time.Millisecond
+	r.cfg.Python = config.WorkerPython{UV: interpreter, SparkPackages: true}
+	wantHello := func(after string, want bool) {
+		t.Helper()
+		if got := leader.welcomed(3).hello.Offer.Withdrawn; strings.HasPrefix(got, "pandas for Spark") != want {
+			t.Fatalf("after %s: got report %q, want one of pandas: %t", after, got, want)
+		}
+	}
+	failInstaller := func() {
+		t.Helper()
+		if err := python.SaveFailure(r.cfg.DataDir, r.worker.agent.python.Sparks[0].Version, []string{"pandas"}); err != nil {
+			t.Fatal(err)
+		}
+		wantHello("the installer's check", true)
+	}
+	r.start()
+	t.Cleanup(r.stop)
+	wantHello("the first start", false)
+	if got := count("starts"); got != 0 {
+		t.Errorf("Python or uv has started %d times without a recorded failure, want 0", got)
+	}
+
+	failInstaller()
+	eventually(t, "a retry has failed and another has begun", func() bool { return count("failures") >= 2 })
+	r.stop()
+	r.start()
+	wantHello("a restart", true)
+	writeScript(t, filepath.Join(dir, "index"), "")
+	wantHello("the index has returned", false)
+
+	if err := os.Remove(filepath.Join(dir, "index")); err != nil {
+		t.Fatal(err)
+	}
+	failInstaller()
+	writeScript(t, filepath.Join(packages, "pandas"), "")
+	wantHello("the host has got the packages", false)
+}

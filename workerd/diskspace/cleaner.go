@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -243,7 +244,8 @@ func (c *Cleaner) runSlow(ctx context.Context) {
 
 // pythonBuilder returns the oldest launch that is building in an entry of the Python cache, or nil.
 func (c *Cleaner) pythonBuilder(entry string) *writer {
-	refs := c.python.Builds(entry)
+	isWorkersOwn := func(ref model.ExecutorRef) bool { return ref.Job == "" }
+	refs := slices.DeleteFunc(c.python.Builds(entry), isWorkersOwn)
 	if len(refs) == 0 {
 		return nil
 	}

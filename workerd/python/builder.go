@@ -38,6 +38,8 @@ type Config struct {
 	Environ  []string // what processes inherit from the worker
 	Accounts *account.Accounts
 	Cache    *Cache
+	DataDir  string // the worker's; see SaveFailure
+	Sparks   []*launch.Installation
 	// SelectSpark returns the installation that work with the given required labels would run.
 	SelectSpark func(require map[string]string) (*launch.Installation, error)
 	Log         hclog.Logger
@@ -52,8 +54,7 @@ type Builder struct {
 	flights  sync.Map
 	failures expiringMap[error]          // by the key of an optional environment
 	listings expiringMap[packageListing] // by owner and interpreter
-	// failedSupplements has a text for each release of Spark whose latest supplement failed to build.
-	failedSupplements sync.Map
+	saving   sync.Mutex                  // orders the calls of SaveFailure
 }
 
 // Launch is the launch of a process that may need an environment.

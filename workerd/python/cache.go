@@ -81,7 +81,8 @@ func (c *Cache) Hold(ref model.ExecutorRef, entries ...string) (release func()) 
 	}
 }
 
-// Builds returns the launches that are building in entry, oldest first.
+// Builds returns the launches that are building in entry, oldest first. For a build of RetrySupplements, which has no
+// launch, the reference is the zero value.
 func (c *Cache) Builds(entry string) []model.ExecutorRef {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/jobfile"
@@ -28,8 +27,6 @@ const (
 	supplementRetryDelay = 5 * time.Minute
 	// listingTTL bounds the life of a packageListing. A wrapper such as pyenv's can change interpreters unnoticed.
 	listingTTL = time.Hour
-	// maxNamedPackages leaves room for the fix in the text of SupplementFailure.
-	maxNamedPackages = 3
 )
 
 var errSupplementTimeout = fmt.Errorf("not ready after %s; use a closer index", supplementTimeout)
@@ -78,13 +75,19 @@ func (p *preparation) hostPython() (host hostPython, found bool) {
 	if err != nil { // the launcher reports it
 		return host, false
 	}
-	host = hostPython{Path: in.DefaultPython(p.User.Open), Release: in.Version}
+	host = pythonOf(in, p.User)
+	return host, host.Path != ""
+}
+
+// pythonOf returns the default interpreter of an installation. Its Path is empty if the account finds none.
+func pythonOf(in *launch.Installation, user *account.Account) hostPython {
+	host := hostPython{Path: in.DefaultPython(user.Open), Release: in.Version}
 	for _, name := range []string{"PATH", "PYTHONPATH", "LD_LIBRARY_PATH"} {
 		if value := in.Env[name]; value != "" {
 			host.Env = append(host.Env, name+"="+value)
 		}
 	}
-	return host, host.Path != ""
+	return host
 }
 
 // installMissing sets p.venv, unless the host has all packages.
@@ -97,7 +100,7 @@ func (p *preparation) installMissing(ctx context.Context, host hostPython) error
 	}
 	names := uv.MissingNames(missing)
 	if len(names) == 0 {
-		p.builder.failedSupplements.Delete(host.Release)
+		p.builder.saveFailure(host.Release, nil)
 		return nil
 	}
 	if p.builder.Tool.OmitSparkPackages {
@@ -112,31 +115,6 @@ func (p *preparation) installMissing(ctx context.Context, host hostPython) error
 			strings.Join(names, ", "), err)
 	}
 	return nil
-}
-
-// recordSupplement stores the result of a build for SupplementFailure. It ignores a failure that the job has caused.
-func (b *Builder) recordSupplement(release string, names []string, err error) {
-	switch {
-	case err == nil:
-		b.failedSupplements.Delete(release)
-	case interrupted(err), errors.Is(err, reconcile.RequirementsError{Err: errJobTooSmall}):
-	default:
-		// uv's message stays out of the text, which every viewer can read.
-		b.Log.Warn("cannot install the packages that PySpark needs", "spark", release, "err", err)
-		b.failedSupplements.Store(release, fmt.Sprintf("%s for Spark %s: the worker could not install them "+
-			"(see its log), so jobs still run there, but Python UDFs may fail; run `hearth cluster install` with "+
-			"https_proxy set, pass --python-index to `hearth cluster renew`, or install them on the host",
-			model.JoinFirst(names, maxNamedPackages), release))
-	}
-}
-
-// SupplementFailure names the packages that the worker has failed to add for PySpark, and the fix. It returns "" once
-// a later build for that release of Spark has succeeded, or a launch has found that the host has the packages.
-func (b *Builder) SupplementFailure() (text string) {
-	for _, failure := range b.failedSupplements.Range {
-		text = max(text, failure.(string)) // the same one each time, if several releases have failed
-	}
-	return text
 }
 
 // turnedOff is a reason for omittedWarning.

@@ -253,6 +253,7 @@ func (in *installer) write() error {
 			r.Generated[f.name] = f.generated
 		}
 	}
+	in.savePythonFailures()
 	return statefile.Write(in.Layout.path(recordFile), r)
 }
 

@@ -69,6 +69,9 @@ type installer struct {
 	master   config.MasterConfig
 	worker   config.WorkerConfig
 	problems int
+	// uninstallable has an entry for each release of Spark whose Python packages were checked. It names those that
+	// the worker cannot install.
+	uninstallable map[string][]string
 }
 
 // Run checks the host, writes its files and starts the daemons that are not running. It reports each step to
@@ -81,7 +84,7 @@ func Run(ctx context.Context, o Options) error {
 		return fmt.Errorf("%w: --restart-master needs root and the package's systemd units: "+
 			"without them, restart the master by hand", model.ErrInvalid)
 	}
-	in := &installer{Options: o, daemonEnv: o.Env}
+	in := &installer{Options: o, daemonEnv: o.Env, uninstallable: map[string][]string{}}
 	if in.lookup == nil {
 		in.lookup = net.DefaultResolver.LookupNetIP
 	}

@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/python/uv"
@@ -81,6 +83,7 @@ func (in *installer) checkPySpark(ctx context.Context, spark *launch.Installatio
 	case err != nil:
 		in.warn("Python", "jobs cannot list the packages of %s: %v", python, err)
 	case names == "":
+		in.uninstallable[spark.Version] = nil
 		in.ok("Python", "%s, with the packages that Spark %s needs", version, spark.Version)
 	case !in.worker.Worker.Python.SparkPackages:
 		in.warn("Python", "%s lacks %s, and worker.pyspark_packages is false, so Python UDFs will fail "+
@@ -89,11 +92,30 @@ func (in *installer) checkPySpark(ctx context.Context, spark *launch.Installatio
 		in.warn("Python", "%s lacks %s, so Python UDFs will fail: %s", version, names, installUV)
 	default:
 		if _, err := in.runPython(ctx, env, in.uvTool().CheckSupplement(python, missing)); err != nil {
+			in.uninstallable[spark.Version] = uv.MissingNames(missing)
 			in.warn("Python", "%s lacks %s, and the worker cannot install them, "+
 				"so Python UDFs may fail: run this command with "+
 				"https_proxy set, or pass --python-index to hearth cluster renew (%v)", version, names, err)
 		} else {
+			in.uninstallable[spark.Version] = nil
 			in.ok("Python", "%s; the worker adds %s for Spark %s", version, names, spark.Version)
+		}
+	}
+}
+
+// savePythonFailures passes the results of checkPySpark to the worker, so that "hearth status" agrees with them.
+func (in *installer) savePythonFailures() {
+	dir := in.Layout.dataDir(tlsconf.RoleWorker)
+	for spark, names := range in.uninstallable {
+		var err error
+		if len(names) > 0 {
+			err = datadir.Prepare(dir)
+		}
+		if err == nil {
+			err = python.SaveFailure(dir, spark, names)
+		}
+		if err != nil {
+			in.warn("Python", "hearth status may not show the result of this check: %v", err)
 		}
 	}
 }

@@ -1,9 +1,13 @@
 package install
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/workerd/python"
 )
 
 // fakePython has the given version, and reports the packages that it lacks like supplement.py.
@@ -11,13 +15,14 @@ func fakePython(version, missing string) string {
 	return "#!/bin/sh\nif [ $1 = --version ]; then echo Python " + version + "; else echo '" + missing + "'; fi"
 }
 
-func TestRun_PythonIsOKOnlyIfUDFsWillRun(t *testing.T) {
-	// This uv reaches its index only through a proxy.
-	const uv = `#!/bin/sh
+// uvBehindProxy is a uv that reaches its index only through a proxy.
+const uvBehindProxy = `#!/bin/sh
 case "$1 $2" in
 "venv -q") /bin/mkdir -p venv/bin; /bin/ln -s /bin/true venv/bin/python ;;
 "pip install") [ "$https_proxy" ] || exit 2 ;;
 esac`
+
+func TestRun_PythonIsOKOnlyIfUDFsWillRun(t *testing.T) {
 	h := newHost(t)
 	h.DryRun = true
 	write(h.software+"/python3", fakePython("3.9.18", ""))
@@ -26,10 +31,36 @@ esac`
 	h.run(t, "ok +Python +Python 3.11.2, with the packages")
 	write(h.software+"/python3", fakePython("3.11.2", "basic pyarrow>=18"))
 	h.run(t, "WARN +Python +Python 3.11.2 lacks pyarrow, so Python UDFs will fail: put a current uv")
-	write(h.software+"/uv", uv)
+	write(h.software+"/uv", uvBehindProxy)
 	h.run(t, "WARN +Python +Python 3.11.2 lacks pyarrow, and the worker cannot install them")
 	h.Env = append(h.Env, "HTTPS_PROXY=http://proxy:3128")
 	h.run(t, "ok +Python +Python 3.11.2; the worker adds pyarrow")
+}
+
+func TestRun_TellsWorkerOfPackagesThatCannotBeInstalled(t *testing.T) {
+	h := newHost(t)
+	write(h.software+"/uv", uvBehindProxy)
+	worker := python.Builder{Config: python.Config{
+		DataDir: h.Layout.dataDir(tlsconf.RoleWorker), Sparks: []*launch.Installation{{Version: "4.3.0"}},
+	}}
+	env := h.Env
+	for _, step := range []struct {
+		name, missing, proxy string
+		dryRun, want         bool
+	}{
+		{"a dry run", "basic pyarrow>=18", "", true, false},
+		{"no index", "basic pyarrow>=18", "", false, true},
+		{"a proxy", "basic pyarrow>=18", "http://proxy:3128", false, false},
+		{"no index again", "basic pyarrow>=18", "", false, true},
+		{"a host that has the packages", "", "", false, false},
+	} {
+		write(h.software+"/python3", fakePython("3.11.2", step.missing))
+		h.DryRun, h.Env = step.dryRun, append([]string{"https_proxy=" + step.proxy}, env...)
+		h.run(t, succeeds)
+		if got := worker.SupplementFailure(); strings.HasPrefix(got, "pyarrow for Spark 4.3.0") != step.want {
+			t.Fatalf("after %s: the worker reports %q, want a report of pyarrow: %t", step.name, got, step.want)
+		}
+	}
 }
 
 func TestRun_KeepsProxyForDaemons(t *testing.T) {

@@ -83,6 +83,41 @@ func TestSparkDeployment_QuickstartNotebook(t *testing.T) {
 	})
 }
 
+// No job runs. Only the first host has uv, and its directory of wheels is empty at first.
+func TestSparkDeployment_QuickstartReportsMissingPackages(t *testing.T) {
+	testtier.Long(t)
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		const restart = "hearth worker restart --data-dir /var/lib/hearth-worker"
+		wheels, r := e2e.PythonWheels(t), newGuideRig(t, s)
+		awaitAlarm := func(what string, want bool) {
+			t.Helper()
+			took := r.await(t, what, func() string {
+				status := r.hearth(t, rigOperator, "status")
+				reported := strings.Contains(status.Stdout, "WORKER_UNHEALTHY") && strings.Contains(status.Stdout, "pandas")
+				if reported != want || !strings.Contains(status.Stdout, "3 ALIVE") {
+					return "status: " + status.Stdout + status.Stderr
+				}
+				return ""
+			})
+			t.Logf("%s after %s", what, took)
+		}
+		h := r.hosts[0]
+		r.operate(t, "cluster", "renew", "prod", "--python-index", "/opt/hearth-test-wheels")
+		h.shell(t, "root", "mkdir -m 755 /opt/hearth-test-wheels; ln -s "+e2e.UV(t)+" /usr/bin/uv")
+		wantMatches(t, r.install(t, installStep, "root", r.hosts...), `WARN +Python .* lacks pandas.* cannot install them`)
+		r.step(t, "3. Log in") // the alarm can take until the next scan of the workers
+		awaitAlarm("status reports the installer's warning", true)
+		h.shell(t, "root", restart)
+		awaitAlarm("the restarted worker reports it", true)
+		h.shell(t, "root", "install -m 644 "+wheels+"/*.whl /opt/hearth-test-wheels; "+restart)
+		// A restart alone can interrupt the alarm until the next scan.
+		r.await(t, "the worker has installed the packages", func() string {
+			return h.shell(t, "root", "grep -q 'health check passes again.*pandas' /var/log/hearth/worker.log || echo not yet")
+		})
+		awaitAlarm("the alarm ends", false)
+	})
+}
+
 // The client becomes a worker and then a master.
 func TestSparkDeployment_QuickstartAddAndRenew(t *testing.T) {
 	testtier.Long(t)
