@@ -2,6 +2,18 @@ package api
 
 import "github.com/hearthd/hearth/model"
 
+// KeepaliveGuide is the page on how a client with an sc:// URL survives when its master's host loses power.
+const KeepaliveGuide = "https://hearthd.github.io/hearth/users/integrations/keepalive/"
+
+// KeepaliveHint returns the sentence that accompanies an sc:// URL, and leads up to KeepaliveGuide. It returns "" if
+// the cluster has a single master, because a client then has no other master to reconnect to.
+func (v ClusterView) KeepaliveHint() string {
+	if len(v.Masters) < 2 {
+		return ""
+	}
+	return "Clients of this URL hang if their master's host loses power, unless you turn on keepalive:"
+}
+
 // StartConnectServerRequest starts a Spark Connect server, unless the caller has one with the same properties. The
 // zero value asks for the caller's default server, which has the saved properties.
 type StartConnectServerRequest struct {

@@ -33,6 +33,8 @@ type ownWork struct {
 	// Notebooks are the user's Spark Connect servers. ConnectURL is empty if Spark Connect is off.
 	Notebooks  []api.JobView
 	ConnectURL string
+	// KeepaliveHint is empty if ConnectURL needs no link to KeepaliveGuide.
+	KeepaliveHint, KeepaliveGuide string
 
 	Trouble []attention.Item // jobs that keep crashing, and schedules that are failing
 	Jobs    []api.JobView    // the newest waiting ones, the newest running ones, and the last terminated ones
@@ -127,6 +129,7 @@ func (h *Handler) ownWork(who api.Reader, s *Snapshot) (*ownWork, error) {
 	account := h.cfg.Source.Account(who.Principal)
 	own := &ownWork{
 		User: who.Principal, Limit: account.Limit, ConnectURL: h.connectURL(),
+		KeepaliveHint: s.Cluster.KeepaliveHint(), KeepaliveGuide: api.KeepaliveGuide,
 		Shares: contestedShares(s, who.Principal), JobsURL: "/jobs?" + url.Values{"user": {who.Principal}}.Encode(),
 	}
 	var waiting, running []api.JobView

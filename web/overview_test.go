@@ -63,6 +63,16 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	inOrder(t, pageAs(s, "ada", model.RoleOperator, "/"), "The cluster is healthy.", "Your notebook", "Your jobs", "Needs attention", "bob&#39;s job")
 }
 
+func TestOverview_KeepaliveHintNeedsSeveralMasters(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "sc://m1:15002", "turn on keepalive", `href="`+api.KeepaliveGuide)
+	s.snap.Cluster.Masters = s.snap.Cluster.Masters[:1]
+	page := pageAs(s, "ada", model.RoleSubmitter, "/")
+	inOrder(t, page, "sc://m1:15002")
+	lacks(t, page, "keepalive")
+}
+
 func TestOverview_FairShareOnlyWhileOthersCompete(t *testing.T) {
 	t.Parallel()
 	ada := api.UserView{Name: "ada", Load: api.LoadView{Share: 0.25, FairShare: 0.5}}

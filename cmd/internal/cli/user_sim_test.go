@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/config"
@@ -100,6 +102,19 @@ func (x team) wantNoTrace(name string) {
 		if strings.Contains(strings.ReplaceAll(out, "only-"+name, ""), name) {
 			x.t.Errorf("hearth %s still has %s:\n%s", command, name, out)
 		}
+	}
+}
+
+func TestSimLogin_KeepaliveHintNeedsSeveralMasters(t *testing.T) {
+	for masters, want := range map[int]bool{1: false, 3: true} {
+		t.Run(fmt.Sprint(masters), func(t *testing.T) {
+			runTeam(t, masters, func(t *testing.T, x team) {
+				ann := x.invite("add ann --connect "+x.master.SparkConnectAddr(), "Spark Connect: sc://")
+				if out := ann.run("login", "--show"); strings.Contains(out, "turn on keepalive:\n"+api.KeepaliveGuide) != want {
+					t.Errorf("got output:\n%s\nwant the hint: %t", out, want)
+				}
+			})
+		})
 	}
 }
 

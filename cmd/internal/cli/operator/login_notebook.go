@@ -56,6 +56,10 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, name string, cluster
 				fmt.Fprintf(&text, "That is the address of one master, because %s does not work from here: %v\n",
 					p.Connect, err)
 			}
+			// The masters of hearth dev share one host with the client.
+			if hint := cluster.KeepaliveHint(); hint != "" && name != config.DevCluster {
+				fmt.Fprintf(&text, "%s\n%s\n\n", hint, api.KeepaliveGuide)
+			}
 			advice := clientAdvice(cluster)
 			if name == config.DevCluster { // pyspark-client would overwrite the worker's own PySpark
 				advice = "For a notebook that has the hearth_spark wheel, paste:"
