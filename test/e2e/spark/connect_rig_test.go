@@ -76,12 +76,12 @@ func (r *rig) packageClient(t *testing.T, user string) *e2e.SparkDriver {
 }
 
 // carrier returns the master through which all clients are connected.
-func (r *rig) carrier(t *testing.T) (only *rigHost) {
+func (r *rig) carrier(t *testing.T, clients int) (only *rigHost) {
 	t.Helper()
-	r.await(t, "both clients use one master", func() string {
+	r.await(t, "all clients use one master", func() string {
 		sockets := r.client.shell(t, "root", "ss -Htn state established dport = 15002")
 		for _, only = range r.hosts {
-			if len(regexp.MustCompile(regexp.QuoteMeta(only.Addr)+`\]?:15002`).FindAllString(sockets, -1)) == 2 {
+			if len(regexp.MustCompile(regexp.QuoteMeta(only.Addr)+`\]?:15002`).FindAllString(sockets, -1)) == clients {
 				return ""
 			}
 		}
@@ -142,12 +142,12 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 		}
 		wantOneExecutorEach(t, r)
 
-		first := r.carrier(t)
+		first := r.carrier(t, 2)
 		if r.leader(t) != first {
 			r.operate(t, "operator", "raft", "transfer", first.name)
 		}
 		first.master.Kill()
-		second := r.carrier(t)
+		second := r.carrier(t, 2)
 		first.startMaster(t)
 		openGate(t, gate, a, b)
 		if got := awaitTasks(t, gate, 0); len(got) != 5 {
@@ -179,38 +179,73 @@ func keepaliveStep(t *testing.T, heading string) string {
 	return e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/keepalive.md"), "## "+heading, "sh")[0]
 }
 
-// PySpark and Beeline each wait for a task on host3 while the host of their master loses power.
+// gatedSQL returns a query whose only task creates a file and waits for the file "open". It has one row, with n = 7.
+func gatedSQL(gate, client string) string {
+	return fmt.Sprintf("SELECT TRANSFORM(id) USING 'touch %s/task.%s.$$ && until test -e %[1]s/open\\ndo sleep 0.1\\ndone && tr 0 7' "+
+		"AS (n) FROM range(0, 1, 1, 1)", gate, client)
+}
+
+// startGatedDbt builds the guide's project with gatedSQL as its only model, and a test of that model's row.
+func (r *rig) startGatedDbt(t *testing.T, gate string) *e2e.LoggedProcess {
+	t.Helper()
+	g := r.page("docs/users/integrations/dbt.md")
+	g.activate(e2e.PythonEnv(t, "dbt"))
+	g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect", "sh")
+	g.run(t, g.block(t, "Create a project", "sh")+"rm models/*; mkdir tests").Succeed(t)
+	r.client.write(t, "/home/ann/shop/models/gated.sql", "{{ config(materialized='table', file_format='parquet') }}\n"+gatedSQL(gate, "dbt"))
+	r.client.write(t, "/home/ann/shop/tests/seven.sql", "SELECT count(*) AS found FROM {{ ref('gated') }} WHERE n = '7' HAVING found != 1")
+	return g.run(t, "cd shop\n"+g.block(t, "Run", "sh"))
+}
+
+// startGatedNotebook runs the guide's notebook in the guide's kernel, with gatedSQL as its query. It then prints the
+// notebook.
+func (r *rig) startGatedNotebook(t *testing.T, gate string) *e2e.LoggedProcess {
+	t.Helper()
+	g := r.page("docs/users/integrations/jupyter.md")
+	g.activate(e2e.PythonEnv(t, "jupyter"))
+	g.run(t, g.block(t, "Add a kernel", "sh")+"touch report.ipynb").Succeed(t)
+	cell, _, _ := strings.Cut(g.block(t, "Run a notebook", "python"), "spark.sql(")
+	r.client.write(t, "/home/ann/report.ipynb", notebookOf(cell+fmt.Sprintf("spark.sql(%q).toPandas()", gatedSQL(gate, "jupyter"))))
+	return g.run(t, g.block(t, "Run a notebook", "sh")+"cat report.ipynb")
+}
+
+// PySpark, Beeline, dbt and a Jupyter kernel each wait for a task on host3 while the host of their master loses power.
 func TestSparkDeployment_ConnectURLsSurvivePowerLoss(t *testing.T) {
 	s, conf := guideSpark(t, "4.1.4")[0], quickServers(t)
-	conf["spark.cores.max"], conf["spark.executor.cores"] = "2", "2"
+	conf["spark.cores.max"], conf["spark.executor.cores"] = "4", "4"
 	conf["spark.driver.memory"], conf["spark.executor.memory"] = "640m", "640m"
-	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}, smallWorkers: true}).withConnect(t, conf)
+	r := newConnectRig(t, s, conf)
 	r.operate(t, "worker", "drain", "host1", "host2")
 	r.client.shell(t, ann, keepaliveStep(t, "Python clients"))
 	r.client.shell(t, "root", strings.TrimPrefix(keepaliveStep(t, "JDBC and other Java clients"), "sudo ")) // for its network namespace
 
 	gate, page := r.tempDir(t), e2e.RepoPath("docs/users/integrations/jdbc.md")
-	r.client.write(t, "/home/ann/gated.sql", fmt.Sprintf(
-		"SELECT TRANSFORM(id) USING 'touch %s/task.jdbc && until test -e %[1]s/open\\ndo sleep 0.1\\ndone && tr 0 7' AS (n) FROM range(0, 1, 1, 1);\n", gate))
+	r.client.write(t, "/home/ann/gated.sql", gatedSQL(gate, "jdbc")+";\n")
 	command, _, _ := strings.Cut(e2e.DocBlocks(t, page, "## Query with Beeline", "sh")[0], "-e 'SELECT")
 	script := fmt.Sprintf("export SPARK_HOME=%s PATH=%[1]s/bin:$PATH\n", rigSparkHome(s)) +
 		e2e.DocBlocks(t, page, "## Trust the cluster", "sh")[0] + command + "-f gated.sql"
 	beeline := e2e.StartLogged(t, "beeline", nil, append(r.client.as(ann), "bash", "-euc", script)...)
 	python := r.connectClientIn(t, e2e.ConnectPython(t), ann, "PYTHONPATH=/home/ann/spark-keepalive")
 	awaitTasks(t, gate, 1)
+	dbt, notebook := r.startGatedDbt(t, gate), r.startGatedNotebook(t, gate)
+	awaitTasks(t, gate, 3)
 	python.Send(t, fmt.Sprintf(gatedQuery, gate))
-	awaitTasks(t, gate, 2)
+	awaitTasks(t, gate, 4)
 
-	carrier := r.carrier(t)
+	carrier := r.carrier(t, 4)
 	<-time.After(2 * time.Second) // for the acks of the clients' last requests
 	carrier.PowerOff(t)
 	lost := time.Now()
 	openGate(t, gate, python)
 	t.Logf("PySpark has its result after %s", time.Since(lost))
+	wantMatches(t, notebook.Succeed(t), "<td>7</td>")
+	t.Logf("Jupyter has its result after %s", time.Since(lost))
+	wantMatches(t, dbt.Succeed(t), "PASS=2 WARN=0 ERROR=0")
+	t.Logf("dbt has its result after %s", time.Since(lost))
 	wantMatches(t, beeline.Succeed(t), `\| 7 +\|`)
 	t.Logf("Beeline has its result after %s", time.Since(lost))
-	if got := awaitTasks(t, gate, 0); len(got) != 3 {
-		t.Errorf("got tasks %q, want two of PySpark and one of Beeline", got)
+	if got := awaitTasks(t, gate, 0); len(got) != 5 {
+		t.Errorf("got tasks %q, want two of PySpark and one of each other client", got)
 	}
 }
 
