@@ -41,12 +41,18 @@ func (p Profile) CoresWithin(limit int) int {
 func (p Profile) WithCores(cores int) Profile {
 	if p.Elastic() && !p.FixedHeap && cores < p.Cores {
 		fullMiB := p.HeapMiB()
-		heapMiB := max(fullMiB*int64(cores)/int64(p.Cores), min(fullMiB, MinHeapMiB))
+		heapMiB := max(p.partFor(cores, fullMiB), min(fullMiB, MinHeapMiB))
 		p.Overhead.BaseMiB = p.baseOverheadMiB(cores)
 		p.MemoryMiB = heapMiB + p.Overhead.MiB()
 	}
 	p.Cores, p.MinCores, p.FixedHeap, p.MinOverheadMiB = cores, 0, false, 0
 	return p
+}
+
+// partFor returns the part of a full executor's memory that goes with so many cores. It rounds up, or merging executors
+// could need more memory than they had together.
+func (p Profile) partFor(cores int, fullMiB int64) int64 {
+	return fullMiB - fullMiB*int64(p.Cores-cores)/int64(p.Cores)
 }
 
 // baseOverheadMiB returns the Overhead.BaseMiB of an Elastic profile's executor that has the given cores. It rises in
@@ -59,8 +65,7 @@ func (p Profile) baseOverheadMiB(cores int) int64 {
 	}
 	missingCores := int64(p.Cores - max(cores, p.MinCores))
 	onTheLine := fullMiB - (fullMiB-p.MinOverheadMiB)*missingCores/int64(p.Cores-p.MinCores)
-	inProportion := fullMiB - fullMiB*missingCores/int64(p.Cores)
-	return max(onTheLine, inProportion)
+	return max(onTheLine, p.partFor(cores, fullMiB))
 }
 
 // Smallest returns the fixed size of the smallest executor that can start.

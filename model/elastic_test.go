@@ -23,19 +23,22 @@ func TestProfile_HeapShrinksWithTheCores(t *testing.T) {
 	}
 }
 
-func TestProfile_MergingNeedsNoMoreOverhead(t *testing.T) {
+func TestProfile_MergingNeedsNoMoreMemory(t *testing.T) {
 	t.Parallel()
-	for fullMiB := int64(384); fullMiB < 4000; fullMiB++ {
-		p := Profile{Cores: 4, MinCores: 1, MemoryMiB: 8192, MinOverheadMiB: max(384, fullMiB/4)}.WithOverhead(Overhead{BaseMiB: fullMiB})
-		overhead := func(cores ...int) (mib int64) {
-			for _, n := range cores {
-				mib += p.WithCores(n).Overhead.MiB()
-			}
-			return mib
-		}
-		for _, merge := range [][2][]int{{{1, 1}, {2}}, {{2, 1}, {3}}, {{2, 2}, {4}}, {{3, 1}, {4}}, {{3, 2}, {4, 1}}, {{3, 3}, {4, 2}}} {
-			if before, after := overhead(merge[0]...), overhead(merge[1]...); after > before {
-				t.Fatalf("%+v: executors of %v cores have %d MiB, but those of %v need %d", p, merge[0], before, merge[1], after)
+	for cores := 2; cores <= 6; cores++ {
+		for heapMiB := int64(8000); heapMiB < 40_000; heapMiB += 67 {
+			p := Profile{Cores: cores, MinCores: 1, MemoryMiB: heapMiB, MinOverheadMiB: max(384, heapMiB/int64(cores)/10)}
+			p = p.WithOverhead(Overhead{BaseMiB: heapMiB / 10})
+			for a := 1; a < cores; a++ {
+				for b := 1; b < cores; b++ {
+					merged := p.WithCores(min(a+b, cores)).MemoryMiB
+					if a+b > cores {
+						merged += p.WithCores(a + b - cores).MemoryMiB
+					}
+					if before := p.WithCores(a).MemoryMiB + p.WithCores(b).MemoryMiB; merged > before {
+						t.Fatalf("%+v: executors of %d and %d cores have %d MiB, and need %d when merged", p, a, b, before, merged)
+					}
+				}
 			}
 		}
 	}
