@@ -176,7 +176,8 @@ func (s *site) install(t *testing.T) {
 	s.sh(t, `key=$(sed -n 2p prod/ca/ca-key.pem); for n in 1 2 3; do
 		on $n 'grep -rsFf - /etc /home /root /tmp /var/{tmp,log,cache/hearth} /var/lib/hearth-* || true' <<<"$key"; done | (! grep .)`)
 	wantMatches(t, s.sh(t, guide(t, installHeading, "sh", 1)), salesResult)
-	wantMatches(t, s.sh(t, "hearth status"), "The cluster is healthy")
+	// The hosts reach no index, and that must be the only problem.
+	s.await(t, "hearth status", `\AThe cluster is degraded: 3 workers are unhealthy\.\n(?s:.*)WORKER_UNHEALTHY.*pandas`)
 }
 
 // wantNoSecrets searches Ansible's output, and the hosts' temporary files and logs.
