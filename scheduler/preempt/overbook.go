@@ -38,6 +38,7 @@ func (s *Search) overbook(waits []*wait) (claims []model.Claim) {
 type overbookKey struct {
 	shape
 	priority int
+	grows    bool
 }
 
 // overbookFor finds one hold for a job, and adds it to the wave.
@@ -69,7 +70,7 @@ func (s *Search) overbookFor(id model.JobID) (model.Claim, bool) {
 // holdOnBusyCores chooses the worker and the size for a request. Equal requests share one list of workers, and take
 // turns on them. A worker leaves the list once it is full, so the list is built only once in a wave.
 func (s *Search) holdOnBusyCores(req *request) (hold model.Hold, found bool) {
-	key := overbookKey{req.shape(), s.settings.Queue(req.Tenant.Queue).Priority}
+	key := overbookKey{req.shape(), s.settings.Queue(req.Tenant.Queue).Priority, s.grows(req)}
 	workers, known := s.toOverbook[key]
 	if !known {
 		workers = s.workersToOverbook(req)
@@ -77,7 +78,7 @@ func (s *Search) holdOnBusyCores(req *request) (hold model.Hold, found bool) {
 	for untried := len(workers); untried > 0 && !found; untried-- {
 		w := workers[0]
 		workers = workers[1:]
-		if !s.hasRoomToOverbook(w, req.MinProcess()) {
+		if !s.hasRoomToOverbook(w, req) {
 			continue
 		}
 		workers = append(workers, w)
@@ -89,10 +90,22 @@ func (s *Search) holdOnBusyCores(req *request) (hold model.Hold, found bool) {
 	return hold, found
 }
 
-func (s *Search) hasRoomToOverbook(w *worker, size model.Amount) bool {
+func (s *Search) hasRoomToOverbook(w *worker, req *request) bool {
 	s.visits++
-	return s.trial.FreeMiB(w.ID) >= size.MemoryMiB && s.coresLeftToBook(w) >= size.Cores
+	needed := req.MinProcess()
+	if s.grows(req) {
+		needed.MemoryMiB += reserveMiB(req)
+	}
+	return s.trial.FreeMiB(w.ID) >= needed.MemoryMiB && s.coresLeftToBook(w) >= needed.Cores
 }
+
+// grows reports whether the claimant already has a process or a hold.
+func (s *Search) grows(req *request) bool { return model.CoresWithHolds(s.trial.Job(req.Claimant)) > 0 }
+
+// reserveMiB returns the memory that a request leaves free on a worker that it overbooks. A job that finds no free
+// memory for its start kills running tasks, so the reserve is enough to start one more job: a driver, and an executor
+// like the claimant's smallest. Only a job's first process may take the reserve, and only at its smallest size.
+func reserveMiB(req *request) int64 { return model.DefaultSparkMiB + req.MinProcess().MemoryMiB }
 
 // mayOverbook reports whether a request is of a kind that may overbook a worker now.
 func (s *Search) mayOverbook(req *request) bool {
@@ -138,7 +151,7 @@ func (s *Search) workersToOverbook(req *request) (workers []*worker) {
 	size, priority := req.MinProcess(), s.settings.Queue(req.Tenant.Queue).Priority
 	for i := range s.workers {
 		w := &s.workers[i]
-		if !s.hasRoomToOverbook(w, size) {
+		if !s.hasRoomToOverbook(w, req) {
 			continue
 		}
 		_, suitable := s.suitableWorker(req, w.ID, size.Cores)
@@ -191,20 +204,15 @@ func (s *Search) holdersOn(id model.WorkerID) []*model.Job {
 }
 
 // coresToOverbook returns the cores of the process that a request may start on a worker, or 0.
-//
-// A job that finds no free memory for its start kills running tasks, so every worker keeps the memory to start one more
-// job: a driver, and an executor like this job's smallest. Only a job's first process may take that reserve, and only
-// at its smallest size.
 func (s *Search) coresToOverbook(req *request, w *worker) int {
 	job, freeMiB := s.trial.Job(req.Claimant), s.trial.FreeMiB(w.ID)-s.memoryForHandover(w)
-	smallestMiB := req.MinProcess().MemoryMiB
-	usableMiB := freeMiB - model.DefaultSparkMiB - smallestMiB
+	usableMiB := freeMiB - reserveMiB(req)
 	var most int
-	if model.CoresWithHolds(job) == 0 {
-		most = max(s.trial.Levels.OfJob(job), req.MinCores())
-		usableMiB = max(usableMiB, min(smallestMiB, freeMiB))
-	} else {
+	if s.grows(req) {
 		most = s.coresToBorrow(job, w)
+	} else {
+		most = max(s.trial.Levels.OfJob(job), req.MinCores())
+		usableMiB = max(usableMiB, min(req.MinProcess().MemoryMiB, freeMiB))
 	}
 	most = min(most, req.MaxTotalCores, s.coresLeftToBook(w), s.coresBesideDrivers(w))
 	for cores := req.Size.CoresWithin(most); cores > 0; cores -= req.MinCores() {
