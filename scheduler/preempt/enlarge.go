@@ -20,7 +20,7 @@ func (s *Search) widenHolds(req *request, narrow draft) draft {
 			if slices.Contains(narrow.victims, e) {
 				return false
 			}
-			// It can get the other cores on any worker. A job that fell below its level here would only claim them again.
+			// It can get the other cores on any worker. A job that fell below its level would only claim them again.
 			return s.neededForLevel(e) || s.couldWaitForTasksOf(req, e)
 		}
 	}

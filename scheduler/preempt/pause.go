@@ -60,8 +60,8 @@ func (s *Search) awaitsTasksOf(req *request, process *model.Executor) bool {
 	return s.stage != anyVictims && !s.isReady(process)
 }
 
-// couldWaitForTasksOf reports whether a request is for a Spark job's first executor, and the job will wait for the tasks
-// of a process as soon as it has that executor. It must then not kill those tasks just to start with more cores.
+// couldWaitForTasksOf reports whether a request is for a Spark job's first executor, and the job will wait for the
+// tasks of a process as soon as it has that executor. It must then not kill those tasks just to start with more cores.
 func (s *Search) couldWaitForTasksOf(req *request, process *model.Executor) bool {
 	claimant, job := s.trial.Job(req.Claimant), s.trial.Job(process.Job)
 	willBePatient := req.CannotRun && !claimant.AwaitsBarrier && SharesCores(claimant, req.Profile)

@@ -60,7 +60,8 @@ func (s Site) MakeElastic(r Request, p model.Profile, d Defaults) model.Profile 
 	for cores := taskCores; cores < p.Cores; cores += taskCores {
 		elastic := p
 		elastic.MinCores, elastic.FixedHeap = cores, d.HeapMiB == 0
-		elastic.MinOverheadMiB = r.OverheadMiB(elastic.Smallest().HeapMiB()) - p.Overhead.OffHeapMiB - p.Overhead.PySparkMiB
+		besidesBaseMiB := p.Overhead.MiB() - p.Overhead.BaseMiB
+		elastic.MinOverheadMiB = r.OverheadMiB(elastic.Smallest().HeapMiB()) - besidesBaseMiB
 		if p.Cores%cores == 0 && elastic.Smallest().MemoryMiB <= int64(cores)*perCoreMiB {
 			return elastic
 		}
