@@ -26,8 +26,10 @@ func limits() census {
 	const (
 		workers, tombstones = 4, 10_000
 		tenantsPerDay       = teamSize + 1
+		// everUsers counts everybody who has been on the team, which replaces a person each week.
+		everUsers = teamSize + days/week + 1
 		// Each person has a share of the audit log, and so do their drivers, the operator and the masters.
-		auditOwners = 2*(teamSize+days/week+1) + 2
+		auditOwners = 2*everUsers + 2
 		auditLines  = auditOwners*model.MaxAuditWork + model.MaxAuditChanges
 		// The number of named jobs levels off below this. The web UI's snapshot may hold a second copy of each.
 		namedJobs = 2 * teamSize
@@ -44,6 +46,7 @@ func limits() census {
 		"fsm.state.auditExpiring":        auditLines,
 		"fsm.state.auditCounts":          2 * auditOwners, // for work and for changes
 		"fsm.state.tokens":               model.MaxTokens,
+		"fsm.state.uids":                 everUsers + 1, // and the operator; a UID is never given to another name
 		"fsm.state.ledger":               model.UsageRetentionDays * tenantsPerDay,
 		"fsm.state.ledgerDays":           model.UsageRetentionDays,
 		"model.NamedJob.Runs":            2 * namedJobs * model.MaxRuns,
