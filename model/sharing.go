@@ -15,6 +15,10 @@ func (o *Offer) MaxBookedCores() int { return 2 * o.Cores }
 // how long a worker stays overbooked before executors shrink. It is a minute by default, so short jobs disturb nobody.
 func (s Settings) ShareAfterMs() int64 { return 12 * s.PreemptAfterMs }
 
+// StartWaitMs returns how long a Spark job that finds no free memory for its start waits for executors that are already
+// paused, before it kills running tasks. It is 40 s by default, so that the job still starts within a minute.
+func (s Settings) StartWaitMs() int64 { return 8 * s.PreemptAfterMs }
+
 // TaskGraceMs returns how long a paused executor may finish its tasks. It is ten minutes by default.
 func (s Settings) TaskGraceMs() int64 {
 	const mostMs = 10 * 60 * 1000

@@ -92,6 +92,9 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	if paused := x.pausedFor(j); len(paused) > 0 {
 		return paused
 	}
+	if waits := x.startWait(j, profile); len(waits) > 0 {
+		return waits
+	}
 	startsAt, awaited := since+x.settings.PreemptAfterMs, x.awaitedVictims(j, profile, p.victims)
 	if len(awaited) > 0 {
 		startsAt = max(startsAt, preempt.PatientUntil(x.v, j.ID))

@@ -110,6 +110,7 @@ type progressKey struct {
 	spark           bool
 	patient         bool
 	isNew           bool
+	pauseFilter     pauseFilter
 	endsOverbooking bool
 	mayStallStream  bool
 	// job is set if the request may preempt other Spark jobs of its tenant, which depends on the claimant itself.
@@ -125,6 +126,7 @@ func (s *Search) progressKey(req *request) progressKey {
 		spark:           req.Spark,
 		patient:         req.patient,
 		isNew:           req.isNew,
+		pauseFilter:     req.pauseFilter,
 		endsOverbooking: req.EndsOverbooking,
 		mayStallStream:  req.MayStallStream,
 	}

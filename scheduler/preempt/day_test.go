@@ -86,18 +86,17 @@ func lostInADay(t *testing.T, seed uint64) (lost int) {
 	return lost
 }
 
-// A day has some twenty starts on a full cluster. The reserve of memory serves nearly all of them, but it is finite, so
-// more starts than workers at one time can still cost a task.
+// A day has some twenty starts on a full cluster. Nearly all of them find the reserve of memory, or a paused executor
+// that ends in time. Of the first 300 days, four lose one or two tasks.
 func TestHarm_WorkingDaysRarelyLoseATask(t *testing.T) {
 	t.Parallel()
-	days, badDays, lost := testtier.Size(4, 60), 0, 0
+	days, badDays := testtier.Size(4, 60), 0
 	for seed := range uint64(days) {
-		n := lostInADay(t, seed)
-		badDays += min(n, 1)
-		lost += n
+		if lostInADay(t, seed) > 0 {
+			badDays++
+		}
 	}
-	t.Logf("%d of %d days have lost %d tasks", badDays, days, lost)
-	if badDays > days/10 {
-		t.Errorf("got %d days with lost tasks, want at most %d", badDays, days/10)
+	if badDays > days/30 {
+		t.Errorf("got %d of %d days with lost tasks, want at most %d", badDays, days, days/30)
 	}
 }

@@ -198,6 +198,9 @@ func TestHarm_WhatCannotProgressKeepsTheShortGrace(t *testing.T) {
 			}
 			started := start(tm)
 			tm.run(45)
+			if name == "no free memory" && competitors > 0 { // it first waits for the paused executors
+				tm.run(tm.v().Settings().StartWaitMs() / 1000)
+			}
 			isLarge := name == "a barrier stage" && competitors > 0 // it wants more than a third
 			if !started() && !isLarge {
 				t.Errorf("%s beside %d more jobs has not started: %s on %s", name, competitors, tm.state(), tm.layout())
@@ -337,6 +340,44 @@ func TestHarm_StartKillsNoTaskForMoreCores(t *testing.T) {
 	tm.settles("ann:4 bob:4")
 	if long.lostTasks != 1 || other.lostTasks > 0 {
 		t.Errorf("ann has lost %d tasks and bob %d, want 1 and 0", long.lostTasks, other.lostTasks)
+	}
+}
+
+// Cy's job has had some of Ann's executors paused, whose tasks end about 30 s after Bob's job has asked for more memory
+// than is free.
+func TestHarm_StartWaitsBrieflyForPausedExecutors(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name        string
+		taskSeconds int64
+		queue       string
+		wantLoss    bool
+		mostSeconds int64
+	}{
+		{"tasks that end in time", 145, "default", false, 45},
+		{"longer tasks", 540, "default", true, 55},
+		{"a higher priority", 145, "urgent", true, 20},
+	} {
+		tm := smallTeam(t)
+		tm.must(setting("queue.urgent.priority", "1"))
+		long := tm.start(tasksOf("ann", tc.taskSeconds))
+		tm.run(30)
+		competitor := tm.start(tasksOf("cy", 540))
+		tm.run(90)
+		spec := inQueue(sparkSpec(), tc.queue)
+		spec.Executors, spec.Profile = 1, model.Profile{Cores: 1, MemoryMiB: 10 << 10}
+		bobs, asked := tm.must(fromUser("bob", submitJob(spec))).Job, tm.tick
+		tm.run(10)
+		if tc.queue == "default" {
+			tm.wantWhy(bobs, "paused executors will make room when their tasks end; otherwise preemption starts in 30s")
+		}
+		for tm.job(bobs).LiveCores == 0 && tm.tick < asked+1000*tc.mostSeconds {
+			tm.run(1)
+		}
+		lost := long.lostTasks + competitor.lostTasks
+		if started := tm.job(bobs).LiveCores > 0; !started || (lost > 0) != tc.wantLoss {
+			t.Errorf("%s: started is %t, and %d tasks were lost, on %s", tc.name, started, lost, tm.layout())
+		}
 	}
 }
 

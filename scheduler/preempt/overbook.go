@@ -122,9 +122,8 @@ func (s *Search) mayOverbook(req *request) bool {
 	if s.firstExecutorMayDo(job, req.Profile) {
 		return false
 	}
-	askedAt := max(job.SubmittedTick, job.RaisedTick)
 	belowLevel := model.CoresWithHolds(job) < s.trial.Levels.OfJob(job)
-	return belowLevel && s.v.Tick() < askedAt+s.settings.ShareAfterMs()
+	return belowLevel && s.v.Tick() < askedTick(job)+s.settings.ShareAfterMs()
 }
 
 // firstExecutorMayDo reports whether a job may yet finish on its first executor, even if that is smaller than it has

@@ -48,7 +48,7 @@ func (s *Search) awaitsTasksOf(req *request, process *model.Executor) bool {
 		return false
 	}
 	switch {
-	case s.queueOf(job).Priority != s.settings.Queue(req.Tenant.Queue).Priority:
+	case !s.isPeer(req, process):
 		return false
 	case req.isNew && process.PausedFor == process.Job && !process.Idle:
 		return true // its pause may be for a merge, which kills no task
@@ -58,15 +58,6 @@ func (s *Search) awaitsTasksOf(req *request, process *model.Executor) bool {
 		return true
 	}
 	return s.stage != anyVictims && !s.isReady(process)
-}
-
-// couldWaitForTasksOf reports whether a request is for a Spark job's first executor, and the job will wait for the
-// tasks of a process as soon as it has that executor. It must then not kill those tasks just to start with more cores.
-func (s *Search) couldWaitForTasksOf(req *request, process *model.Executor) bool {
-	claimant, job := s.trial.Job(req.Claimant), s.trial.Job(process.Job)
-	willBePatient := req.CannotRun && !claimant.AwaitsBarrier && SharesCores(claimant, req.Profile)
-	isPeer := s.queueOf(job).Priority == s.queueOf(claimant).Priority
-	return willBePatient && isPeer && process.State.Live() && !s.isReady(process)
 }
 
 // isReady reports whether a live process can stop without a pause, or without a longer one.

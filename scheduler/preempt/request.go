@@ -21,6 +21,8 @@ type request struct {
 	// patient is set if the request waits for the tasks of its victims; see stage. isNew is set with it until
 	// PatientUntil.
 	patient, isNew bool
+	// pauseFilter is set by findForStart.
+	pauseFilter pauseFilter
 
 	// earlier is the part of a gang's claim that is already chosen.
 	earlier earlierMembers

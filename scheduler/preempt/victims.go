@@ -62,7 +62,7 @@ func (s *Search) canBeVictim(req *request, process *model.Executor) bool {
 	if req.spares != nil && req.spares(process) {
 		return false
 	}
-	if s.awaitsTasksOf(req, process) {
+	if s.awaitsTasksOf(req, process) || !s.passesPauseFilter(req, process) {
 		return false
 	}
 	return !s.isVictim[process] && !req.earlier.isVictim[process] && s.trial.Eligible(&req.Demand, process)

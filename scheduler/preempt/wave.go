@@ -181,7 +181,15 @@ func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
 		} else if s.stage != readyVictims {
 			continue
 		}
-		found, ok := s.findEndingOverbooking(&req)
+		found, ok, waitUntil := s.findForStart(req)
+		if waitUntil > 0 {
+			s.hasClaim[id] = true // it could claim, so it needs no reservation
+			s.wakeAtTick(waitUntil)
+			continue
+		}
+		if !ok {
+			found, ok = s.findEndingOverbooking(&req)
+		}
 		if !ok {
 			continue
 		}
@@ -217,9 +225,8 @@ func (s *Search) accept(req *request, found draft) model.Claim {
 		victimsOfJob[victim.Job]++
 	}
 	for _, victim := range found.victims {
-		samePriority := s.queueOf(s.trial.Job(victim.Job)).Priority == s.settings.Queue(req.Tenant.Queue).Priority
 		isStream := s.trial.NeedsHandover(victim, victimsOfJob[victim.Job])
-		handover := samePriority && isStream && s.trial.HasMemoryForHandover(victim)
+		handover := s.isPeer(req, victim) && isStream && s.trial.HasMemoryForHandover(victim)
 		claim.Victims = append(claim.Victims, model.Victim{Ref: victim.Ref(), Handover: handover})
 		s.isVictim[victim], s.isStopped[victim] = true, s.stage == readyVictims
 		s.withRoom = append(s.withRoom, victim.Worker) // the victim may free more than the claim needs
