@@ -92,8 +92,10 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	if paused := x.pausedFor(j); len(paused) > 0 {
 		return paused
 	}
-	if waits := x.startWait(j, profile); len(waits) > 0 {
-		return waits
+	if x.search.AwaitsPaused(j, profile, since, p.victims) {
+		leftMs := since + x.settings.StartWaitMs() - x.v.Tick()
+		text := "paused executors may make room when their tasks end; otherwise preemption starts in " + seconds(leftMs)
+		return []api.WhyReason{{Code: api.WhyPreempting, LeftMs: leftMs, Text: text}}
 	}
 	startsAt, awaited := since+x.settings.PreemptAfterMs, x.awaitedVictims(j, profile, p.victims)
 	if len(awaited) > 0 {

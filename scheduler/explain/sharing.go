@@ -32,18 +32,6 @@ func (x *Explainer) overbooking(j *model.Job, profile int) []api.WhyReason {
 	}}
 }
 
-// startWait returns a reason if a job without a process waits for executors that are paused for other reasons.
-func (x *Explainer) startWait(j *model.Job, profile int) []api.WhyReason {
-	leftMs := x.search.StartWaitsUntil(j, profile) - x.v.Tick()
-	if leftMs <= 0 {
-		return nil
-	}
-	return []api.WhyReason{{
-		Code: api.WhyPreempting, LeftMs: leftMs,
-		Text: "paused executors will make room when their tasks end; otherwise preemption starts in " + seconds(leftMs),
-	}}
-}
-
 // awaitedVictims returns the victims whose tasks a job lets finish: if it is patient, the live Spark executors of its
 // own priority.
 func (x *Explainer) awaitedVictims(j *model.Job, profile int, victims []*model.Executor) []*model.Executor {

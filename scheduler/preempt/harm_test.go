@@ -343,20 +343,20 @@ func TestHarm_StartKillsNoTaskForMoreCores(t *testing.T) {
 	}
 }
 
-// Cy's job has had some of Ann's executors paused, whose tasks end about 30 s after Bob's job has asked for more memory
+// Cy's job has had some of Ann's executors paused, whose tasks end about 30 s after a new job has asked for more memory
 // than is free.
 func TestHarm_StartWaitsBrieflyForPausedExecutors(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
-		name        string
-		taskSeconds int64
-		queue       string
-		wantLoss    bool
-		mostSeconds int64
+		name, user, queue string
+		taskSeconds       int64
+		wantLoss          bool
+		mostSeconds       int32
 	}{
-		{"tasks that end in time", 145, "default", false, 45},
-		{"longer tasks", 540, "default", true, 55},
-		{"a higher priority", 145, "urgent", true, 20},
+		{"tasks that end in time", "bob", "default", 145, false, 45},
+		{"their owner's job, whose turn is last", "ann", "default", 145, false, 45},
+		{"longer tasks", "bob", "default", 540, true, 55},
+		{"a higher priority", "bob", "urgent", 145, true, 20},
 	} {
 		tm := smallTeam(t)
 		tm.must(setting("queue.urgent.priority", "1"))
@@ -366,16 +366,19 @@ func TestHarm_StartWaitsBrieflyForPausedExecutors(t *testing.T) {
 		tm.run(90)
 		spec := inQueue(sparkSpec(), tc.queue)
 		spec.Executors, spec.Profile = 1, model.Profile{Cores: 1, MemoryMiB: 10 << 10}
-		bobs, asked := tm.must(fromUser("bob", submitJob(spec))).Job, tm.tick
-		tm.run(10)
-		if tc.queue == "default" {
-			tm.wantWhy(bobs, "paused executors will make room when their tasks end; otherwise preemption starts in 30s")
-		}
-		for tm.job(bobs).LiveCores == 0 && tm.tick < asked+1000*tc.mostSeconds {
+		spec.CoresMax = 1
+		app := tm.must(fromUser(tc.user, submitJob(spec))).Job
+		for second := int32(1); second <= tc.mostSeconds && tm.job(app).LiveCores == 0; second++ {
 			tm.run(1)
+			if second == 10 && tc.queue == "default" {
+				tm.wantWhy(app, "paused executors may make room when their tasks end; otherwise preemption starts in 30s")
+			}
+			if second > 10 { // as dynamic allocation does, which must not prolong the wait
+				tm.must(targets(app, 0, second))
+			}
 		}
 		lost := long.lostTasks + competitor.lostTasks
-		if started := tm.job(bobs).LiveCores > 0; !started || (lost > 0) != tc.wantLoss {
+		if started := tm.job(app).LiveCores > 0; !started || (lost > 0) != tc.wantLoss {
 			t.Errorf("%s: started is %t, and %d tasks were lost, on %s", tc.name, started, lost, tm.layout())
 		}
 	}

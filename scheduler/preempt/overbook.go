@@ -57,9 +57,6 @@ func (s *Search) overbookFor(id model.JobID) (model.Claim, bool) {
 		if !ok {
 			continue
 		}
-		if job.IsDriver() {
-			s.countAsPlaced(job, hold.Worker)
-		}
 		claim := s.accept(&req, draft{holds: []model.Hold{hold}})
 		claim.Overbook = true
 		return claim, true
@@ -122,8 +119,9 @@ func (s *Search) mayOverbook(req *request) bool {
 	if s.firstExecutorMayDo(job, req.Profile) {
 		return false
 	}
+	askedAt := max(job.SubmittedTick, job.RaisedTick)
 	belowLevel := model.CoresWithHolds(job) < s.trial.Levels.OfJob(job)
-	return belowLevel && s.v.Tick() < askedTick(job)+s.settings.ShareAfterMs()
+	return belowLevel && s.v.Tick() < askedAt+s.settings.ShareAfterMs()
 }
 
 // firstExecutorMayDo reports whether a job may yet finish on its first executor, even if that is smaller than it has

@@ -148,6 +148,7 @@ func (p *Planner) search(
 	reservations, releases := s.Review(p.withReservation())
 	s.resetSteps() // Review repeats all of its visits in each wave, so they must not use up the steps
 	overbookings := s.overbook(mayOverbook)
+	starts := s.startOnReadyVictims(dueStarts(due))
 	finished = !s.outOfSteps()
 
 	s.resetSteps()
@@ -161,7 +162,7 @@ func (p *Planner) search(
 	s.wakeAtTick(overdueAt)
 
 	patientClaims := p.searchPatiently(s, due)
-	return slices.Concat(overbookings, claims, patientClaims, releases, grants), finished && searchedAll
+	return slices.Concat(overbookings, starts, claims, patientClaims, releases, grants), finished && searchedAll
 }
 
 // searchPatiently returns the claims that resize, pause and resume executors. It leaves the trial with claims that are

@@ -21,7 +21,7 @@ type request struct {
 	// patient is set if the request waits for the tasks of its victims; see stage. isNew is set with it until
 	// PatientUntil.
 	patient, isNew bool
-	// pauseFilter is set by findForStart.
+	// pauseFilter is set only in the searches of start.go.
 	pauseFilter pauseFilter
 
 	// earlier is the part of a gang's claim that is already chosen.

@@ -1,10 +1,15 @@
 package preempt
 
-import "github.com/hearthd/hearth/model"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+)
 
 // A Spark job that has no process and finds no free memory kills running tasks in order to start. On a busy cluster,
 // however, some executors are usually paused already, and will free their memory as soon as their tasks end. If one of
-// those would make room, the job first waits for it, until StartWaitMs after it has asked. It pauses nothing itself.
+// those would make room, the job lets its first StartWaitMs pass before it kills a task. It pauses nothing itself.
 
 // pauseFilter limits the live victims of a request to paused executors of its own priority.
 type pauseFilter int
@@ -26,34 +31,58 @@ func (s *Search) passesPauseFilter(req *request, process *model.Executor) bool {
 	return req.pauseFilter == anyPaused || s.isReady(process)
 }
 
-// findForStart returns a claim that kills no task for a Spark job without a process. If there is none yet, but paused
-// executors will allow one, it returns the tick until which the job waits for them. It returns neither if the job does
-// not wait for paused executors.
-func (s *Search) findForStart(req request) (found draft, ok bool, waitUntil int64) {
-	job := s.trial.Job(req.Claimant)
-	if len(s.trial.Paused) == 0 || !isSparkStart(job, &req) {
-		return draft{}, false, 0
+// startOnReadyVictims returns the claims with which Spark jobs without a process take paused executors that are ready.
+// It must precede the search for other claims, which would give those executors to jobs that merely grow.
+func (s *Search) startOnReadyVictims(waits []*wait) (claims []model.Claim) {
+	if len(s.trial.Paused) == 0 {
+		return nil
 	}
-	waitUntil = askedTick(job) + s.settings.StartWaitMs()
-	if s.v.Tick() >= waitUntil {
-		return draft{}, false, 0
+	for _, w := range waits {
+		job, ok := findContender(s.v, w.id)
+		if !ok || job.BackoffUntil > s.v.Tick() || s.outOfSteps() {
+			continue
+		}
+		job = s.trial.Job(w.id) // with the holds that it has gained in this wave
+		req := s.claimableRequest(job, model.ProfileDefault)
+		req.pauseFilter = pausedAndReady
+		if !isSparkStart(job, &req) {
+			continue
+		}
+		if found, ok := s.findOnce(&req); ok {
+			claims = append(claims, s.accept(&req, found))
+		}
 	}
-	ready, paused := req, req
-	ready.pauseFilter, paused.pauseFilter = pausedAndReady, anyPaused
-	if found, ok := s.findOnce(&ready); ok {
-		return found, true, 0
-	}
-	if _, ok := s.findOnce(&paused); ok {
-		return draft{}, false, waitUntil
-	}
-	return draft{}, false, 0
+	return claims
 }
 
-// StartWaitsUntil returns the tick until which a Spark job without a process waits for executors that are paused for
-// other reasons, or 0 if it does not. It adds nothing to the wave.
-func (s *Search) StartWaitsUntil(job *model.Job, profile int) int64 {
-	_, _, waitUntil := s.findForStart(s.claimableRequest(job, profile))
-	return waitUntil
+// dueStarts returns the waits of Spark jobs without a process, oldest first.
+func dueStarts(due map[model.Tenant][]*wait) (starts []*wait) {
+	for _, waits := range due {
+		for _, w := range waits {
+			if w.spark && w.cannotRun {
+				starts = append(starts, w)
+			}
+		}
+	}
+	slices.SortFunc(starts, func(a, b *wait) int { return cmp.Compare(a.number, b.number) })
+	return starts
+}
+
+// AwaitsPaused reports whether a job that began to wait at the tick since should not yet claim the given victims for a
+// profile, because they would lose tasks, and executors that are already paused could make room instead. It adds
+// nothing to the wave.
+func (s *Search) AwaitsPaused(job *model.Job, profile int, since int64, victims []*model.Executor) bool {
+	if len(s.trial.Paused) == 0 || s.v.Tick() >= since+s.settings.StartWaitMs() {
+		return false
+	}
+	req := s.claimableRequest(job, profile)
+	losesTasks := func(victim *model.Executor) bool { return s.couldWaitForTasksOf(&req, victim) }
+	if !slices.ContainsFunc(victims, losesTasks) {
+		return false
+	}
+	req.pauseFilter = anyPaused
+	_, ok := s.findOnce(&req)
+	return ok
 }
 
 // isSparkStart reports whether a request is for a job's first process, and the job will be patient once it runs.
@@ -66,12 +95,9 @@ func (s *Search) isPeer(req *request, process *model.Executor) bool {
 	return s.queueOf(s.trial.Job(process.Job)).Priority == s.settings.Queue(req.Tenant.Queue).Priority
 }
 
-// couldWaitForTasksOf reports whether a request is for a Spark job's first executor, and the job will wait for the
-// tasks of a process as soon as it has that executor. It must then not kill those tasks just to start with more cores.
+// couldWaitForTasksOf reports whether a request is for a Spark job's first process, and the job would wait for the
+// tasks of a process if it were patient.
 func (s *Search) couldWaitForTasksOf(req *request, process *model.Executor) bool {
 	isBusy := process.State.Live() && !s.isReady(process)
 	return isBusy && s.isPeer(req, process) && isSparkStart(s.trial.Job(req.Claimant), req)
 }
-
-// askedTick returns when a job was submitted, or last asked for more executors.
-func askedTick(job *model.Job) int64 { return max(job.SubmittedTick, job.RaisedTick) }

@@ -147,7 +147,7 @@ func (s *Search) compareReservations(a, b *wait) int {
 func (s *Search) claimFromBacklog(b *backlog) (model.Claim, bool) {
 	for len(b.waits) > 0 && !s.outOfSteps() {
 		w := b.waits[0]
-		if claim, ok := s.claimFor(w.id); ok {
+		if claim, ok := s.claimFor(w); ok {
 			if w.sparkApp {
 				s.requeueFirst(b)
 			}
@@ -163,7 +163,8 @@ func (s *Search) claimFromBacklog(b *backlog) (model.Claim, bool) {
 }
 
 // claimFor finds the next claim of a job, and adds it to the wave.
-func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
+func (s *Search) claimFor(w *wait) (model.Claim, bool) {
+	id := w.id
 	if job, ok := findContender(s.v, id); !ok || job.BackoffUntil > s.v.Tick() {
 		return model.Claim{}, false
 	}
@@ -181,20 +182,14 @@ func (s *Search) claimFor(id model.JobID) (model.Claim, bool) {
 		} else if s.stage != readyVictims {
 			continue
 		}
-		found, ok, waitUntil := s.findForStart(req)
-		if waitUntil > 0 {
+		found, ok := s.findEndingOverbooking(&req)
+		if !ok {
+			continue
+		}
+		if s.AwaitsPaused(job, profile, w.since, found.victims) {
 			s.hasClaim[id] = true // it could claim, so it needs no reservation
-			s.wakeAtTick(waitUntil)
+			s.wakeAtTick(w.since + s.settings.StartWaitMs())
 			continue
-		}
-		if !ok {
-			found, ok = s.findEndingOverbooking(&req)
-		}
-		if !ok {
-			continue
-		}
-		if job.IsDriver() {
-			s.countAsPlaced(job, found.holds[0].Worker)
 		}
 		return s.accept(&req, found), true
 	}
@@ -219,6 +214,9 @@ func (s *Search) findEndingOverbooking(req *request) (draft, bool) {
 // accept makes a draft part of the wave, so that later claims see its holds and cannot choose its victims
 // again. It returns the claim for the FSM.
 func (s *Search) accept(req *request, found draft) model.Claim {
+	if job := s.trial.Job(req.Claimant); job.IsDriver() {
+		s.countAsPlaced(job, found.holds[0].Worker)
+	}
 	claim := model.Claim{Claimant: req.Claimant, Holds: found.holds}
 	victimsOfJob := make(map[model.JobID]int)
 	for _, victim := range found.victims {
