@@ -134,7 +134,7 @@ func (d *workingDay) startWork(t *testing.T) {
 		return ""
 	})
 	e2e.StartLogged(t, "job lists", nil, append(d.client.as(rigOperator), "bash", "-c",
-		`while sleep 3; do list=$(hearth job list -o json) && echo "$EPOCHSECONDS $list"; done >`+d.shared+"/lists")...)
+		`while sleep 3; do list=$(hearth job list -o json) && echo "${EPOCHREALTIME/[.,]/} $list"; done >`+d.shared+"/lists")...)
 
 	d.stream = newClicks(t, d.rig)
 	d.client.shell(t, serviceAccount, "hearth spark submit --name clicks --supervise --notify oncall "+
@@ -343,16 +343,16 @@ type sample struct {
 func (d *workingDay) samples(t *testing.T) (samples []sample) {
 	values := json.NewDecoder(strings.NewReader(e2e.ReadText(t, d.shared+"/lists")))
 	for {
-		var seconds int64
+		var microseconds int64
 		var list api.JobsResponse
-		err := errors.Join(values.Decode(&seconds), values.Decode(&list))
+		err := errors.Join(values.Decode(&microseconds), values.Decode(&list))
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // the last one may be incomplete
 			return samples
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		samples = append(samples, sample{time.Unix(seconds, 0), list.Jobs})
+		samples = append(samples, sample{time.UnixMicro(microseconds), list.Jobs})
 	}
 }
 
