@@ -3,14 +3,18 @@ package cli
 import (
 	"bytes"
 	"context"
+	"io"
 	"net"
 	"strings"
 	"testing"
+
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/support/leaktest"
 )
 
 // futureMaster simulates a newer master that reports states unknown to this build. Each application
@@ -87,20 +91,26 @@ func (f futureMaster) WaitJob(_ context.Context, r api.WaitJobRequest) (api.JobV
 	return f.app(r.After), nil
 }
 
-// Commands must rely on the active and terminal flags and print state names verbatim.
-func TestCommands_UnknownStates(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := rpc.NewServer(rpc.ServerConfig{Listener: lis}, rpc.Services{Cluster: futureMaster{}})
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx) }()
-	defer func() {
+// runOnFutureMaster runs a command in virtual time, so that a timeout expires only while the command waits.
+func runOnFutureMaster(t *testing.T, args []string, out, errs io.Writer) (code int) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		lis := bufconn.Listen(1 << 16)
+		server := rpc.NewServer(rpc.ServerConfig{Listener: lis}, rpc.Services{Cluster: futureMaster{}})
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- server.Run(ctx) }()
+		code = execute(ctx, args, cmdutil.Streams{
+			In: strings.NewReader(""), Out: out, Err: errs, Env: []string{"HOME=/nonexistent", "HEARTH_MASTERS=127.0.0.1:7070"},
+			Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) },
+		})
 		cancel()
 		<-ended
-	}()
+	})
+	return code
+}
+
+// Commands must rely on the active and terminal flags and print state names verbatim.
+func TestCommands_UnknownStates(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		args     []string
@@ -129,8 +139,7 @@ func TestCommands_UnknownStates(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
-			env := []string{"HOME=/nonexistent", "HEARTH_MASTERS=" + lis.Addr().String()}
-			code := execute(t.Context(), tc.args, cmdutil.Streams{In: strings.NewReader(""), Out: &out, Err: &errs, Env: env})
+			code := runOnFutureMaster(t, tc.args, &out, &errs)
 			if code != tc.code {
 				t.Errorf("exit code %d, want %d", code, tc.code)
 			}
