@@ -264,6 +264,10 @@ var intendedDifferences = []difference{
 	{"writes an event log by default", `driver (property spark.plugins.defaultList|variable _HEARTH_EVENT_LOG_LIMIT): <none>|` +
 		`executor property spark.eventLog.\S+: <none>`},
 	{"serves its directory to executors", `executor property spark.plugins.(defaultList|internal.conf.io.hearthd.spark.HearthPlugin.dir): <none>`},
+	{"adds an entry to `spark.sql.extensions`", `executor property spark.sql.extensions: <none> -> "io.hearthd.spark.files.ProjectRules"$`},
+	{"The HTTP API's `env` also reaches executors", `^http-api: (\w+ property spark.executorEnv.|executor variable )(APP_ENV|HADOOP_CONF_DIR): <none>`},
+	{"The HTTP API's `env` also reaches executors", `^http-api: executor class path: "CONF/:JARS" -> "CONF/:JARS:TEMP/"$`}, // HADOOP_CONF_DIR
+	{"masks those values", `^http-api: \w+ property spark.redaction.regex: <none>`},
 	{"may spell a URL differently", `spark.jars: "(file:)?/[^/][^,]*" -> "file:/[^,]*"$`},
 	{"may spell a URL differently", `spark.archives: "file:TEMP/env.tgz#unpacked" -> "file://TEMP/env.tgz#unpacked"`},
 	{"A Python driver reads the deploy mode `cluster`", `^rest-python: .*([mM]ode): "client" -> "cluster"`},
