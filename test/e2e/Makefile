@@ -117,8 +117,9 @@ SPARK_SHORT := ^TestSpark(Deployment_Quickstart|Failover_DriversMasterKilled|Con
 # For the tests that need two releases, and those of the code that runs inside Spark.
 SPARK_SECOND := $(SPARK_NEWEST)
 
-one_release_test = HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
-	$(call gotest,-tags e2e$(comma)spark $(call timeout,2h) $(1) ./test/e2e/spark)
+spark_gotest = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-tags e2e$(comma)spark $(call timeout,2h) $(1) ./test/e2e/spark)
+# With HEARTH_E2E_SPARK, a run prints the capability matrix, and fails unless a TestSpark test has filled a cell of it.
+one_release_test = HEARTH_E2E_SPARK=$(SPARK_VERSION) $(call spark_gotest,$(1))
 
 spark-short: export HEARTH_E2E_SPARK_SMOKE := $(SPARK_OLDEST)
 spark-short: build rig-tools java-tools install-spark $(TOOLS)/gotestsum ## run those of make ci (SPARK_VERSION=x)
@@ -147,7 +148,7 @@ spark-lane-2:
 
 # ONLY is MODE/MODULE, such as job/rdd, connect or /catalog. The modes are job, switch and connect.
 spark-doctests: build venv-tools install-spark $(TOOLS)/gotestsum ## compare PySpark's doctests with stock Spark (ONLY=mode/module, SPARK_VERSION=x)
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(call one_release_test,-run '^TestStandalone_SameDoctests$$/$(ONLY)')
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(call spark_gotest,-run '^TestStandalone_SameDoctests$$/$(ONLY)')
 
 # ONLY is a subtest such as rpc or examples/wordcount.
 # Spark's machine learning examples need NumPy. The oldest release runs only the probe.
