@@ -202,6 +202,7 @@ func layers() map[string]Layer {
 		"internal/projectzip":        {0, "the archive of a project, and its extraction"},
 		"internal/trydir":            {0, "a working directory that workers need not have"},
 		"internal/unixsocket":        {0, "same-user Unix sockets"},
+		"internal/usertext":          {0, "turns the files that people save into text"},
 		"masterd":                    {6, "master daemon: wires fsm, raftnode, gossip, rpc, scheduler"},
 		"masterd/acl":                {4, "tokens and the audit log"},
 		"masterd/archive":            {5, "the log archive, outside the Raft log"},
