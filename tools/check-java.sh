@@ -11,12 +11,7 @@ fi
 jars=$(realpath "$1/jars")
 cd "$(dirname "$0")/../spark/jvm"
 
-version=$(sed -n 's|.*<ecj.version>\(.*\)</ecj.version>|\1|p' pom.xml)
-compiler=../../.cache/tools/ecj-$version.jar
-if [ ! -f "$compiler" ]; then
-	mvn --batch-mode --quiet --non-recursive org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
-		-Dartifact="org.eclipse.jdt:ecj:$version" -DoutputDirectory="$(dirname "$compiler")"
-fi
+compiler=$(../../tools/install-ecj.sh)
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

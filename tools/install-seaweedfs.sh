@@ -1,38 +1,6 @@
 #!/usr/bin/env bash
-# Installs SeaweedFS from conda-forge into .cache, and prints the path of its program. It needs no root.
-# It uses micromamba, whose settings choose the mirror, or else Python and the conda project's library.
+# Installs SeaweedFS into .cache, and prints the path of its program. It needs no root.
 set -euo pipefail
-cd "$(dirname "$0")/.."
 
-version=4.18
-
-create_environment() {
-	if command -v micromamba >/dev/null; then
-		micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "seaweedfs==$version"
-		return
-	fi
-	python=$(tools/install-python.sh rattler)/bin/python
-	"$python" - "$1" "seaweedfs==$version" <<'PYTHON'
-import asyncio, sys
-from rattler import VirtualPackage, install, solve
-
-async def main(prefix, package):
-    records = await solve(["conda-forge"], [package], virtual_packages=VirtualPackage.detect())
-    await install(records, prefix, show_progress=False)
-
-asyncio.run(main(*sys.argv[1:]))
-PYTHON
-}
-
-mkdir -p .cache/tools
-dir=$(realpath .cache/tools)/seaweedfs-$version
-exec 9>"$dir.lock"
-flock 9
-
-if [ ! -e "$dir/installed" ]; then
-	echo "installing SeaweedFS $version in $dir" >&2
-	rm -rf "$dir"
-	create_environment "$dir" >&2
-	touch "$dir/installed"
-fi
+dir=$("$(dirname "$0")/install-conda.sh" seaweedfs 4.18)
 echo "$dir/bin/weed"
