@@ -84,9 +84,18 @@ lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## check format,
 	@dead="$$($(TOOLS)/deadcode ./cmd/hearth | sed '/^client\//d')"; \
 		if [ -n "$$dead" ]; then echo "hearth never calls these; delete them or move them to tests:" >&2; echo "$$dead" >&2; exit 1; fi
 
-python: build venv-tools ## check the format, style and types of the Python package, and test its wheel
+# The environment has uv because the Python package imports it.
+lint_env = uv=$$(tools/install-python.sh uv)/bin; \
+	$$uv/uv venv --quiet --allow-existing --python $$uv/python $(CACHE)/lint; \
+	$$uv/uv pip install --quiet --python $(CACHE)/lint -r tools/python/uv.txt -r python/requirements-dev.txt; \
+	export PATH=$(CACHE)/lint/bin:$$PATH SPARK_HOME=$(CACHE)/spark/$(SPARK_VERSION)/pyspark
+
+lint-languages: venv-tools java-tools ## check Python, shell and Java files with ruff, mypy, shellcheck and the compiler
+	@$(lint_env); python tools/lint/lint.py
+
+python: build venv-tools ## test the wheel of the Python package
 	@$(call wheel_env,$(CACHE)/python,python/requirements-dev.txt)
-	@umask 022; cd python; PATH=$(CACHE)/python/bin:$$PATH; ruff format --check; ruff check; mypy; pytest --quiet
+	@umask 022; cd python; PATH=$(CACHE)/python/bin:$$PATH; pytest --quiet
 
 site: docs-tools ## build the documentation in dist/site, and fail on a broken link
 	@$(DOCS_TOOLS)/python tools/python-reference.py | cmp -s - docs/reference/python.md || \
@@ -95,8 +104,8 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
-CI_STEPS        := lint generated site alerts test long python e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) long-worker macos flood month race e2e-long upgrade spark-long spark-doctests working-day packages ansible
+CI_STEPS        := lint lint-languages generated site alerts test long python e2e-short spark-short
+CHECK_ALL_STEPS := $(CI_STEPS) lint-selftest long-worker macos flood month race e2e-long upgrade spark-long spark-doctests working-day packages ansible
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
 STEPS  ?=
@@ -132,6 +141,10 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 .PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps
 
 long_without_worker = $(filter-out ./workerd,$(call long_tests,$(PACKAGES)))
+
+# Shows that lint-languages rejects a bad file of each language.
+lint-selftest: venv-tools java-tools
+	@$(lint_env); pytest --quiet -p no:cacheprovider tools/lint
 
 # What make test leaves out.
 long: $(TOOLS)/gotestsum

@@ -14,6 +14,8 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # make lint-languages reads the history of tools/lint/exempt.txt
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
