@@ -1,116 +1,166 @@
 package project
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
 	"strings"
-
-	"github.com/git-pkgs/gitignore"
 )
 
-// gitIgnores knows which paths below a directory Git ignores. It needs neither Git nor a repository.
+// gitFunc runs Git in a directory, and returns its output. ok is false if Git is missing or fails.
+type gitFunc func(dir, stdin string, args ...string) (output string, ok bool)
+
+// An ignorer judges a path, which is relative to the top of its directory tree.
+type ignorer interface {
+	ignores(name string, isDir bool) (bool, error)
+}
+
+// gitIgnores knows which paths below a directory Git ignores. Git decides inside a repository, and a matcher stands in
+// where Git has no answer.
 type gitIgnores struct {
-	dir        string
-	root       string // of the repository, or else dir
-	prefix     string // dir, relative to root
-	ignoreCase bool   // core.ignoreCase, which is the default on macOS
-	matcher    *gitignore.Matcher
-	loaded     map[string]bool // the directories, relative to root, whose .gitignore the matcher has
-	tracked    map[string]bool // Git does not ignore these files or their parents, whatever the patterns say
+	dir   string
+	git   gitFunc
+	trees map[string]ignorer // for dir, which is ".", and the repositories below it; nil for other visited directories
+	err   error              // the first file of patterns that Git would misread, or its first failure
 }
 
 func newGitIgnores(ctx context.Context, dir string) *gitIgnores {
-	root := repositoryOf(dir)
-	g := &gitIgnores{
-		dir: dir, root: root, matcher: gitignore.New(""), loaded: map[string]bool{}, tracked: map[string]bool{},
-	}
-	g.prefix, _ = filepath.Rel(root, dir) // both are absolute
-	excludes := []string{userExcludesFile(ctx, root)}
-	if exists(filepath.Join(root, ".git")) {
-		for name := range strings.SplitSeq(git(ctx, dir, "ls-files", "-z", "--recurse-submodules"), "\x00") {
-			for ; name != "" && !g.tracked[name]; name = path.Dir(name) {
-				g.tracked[name] = true
-			}
-		}
-		g.ignoreCase = git(ctx, root, "config", "--bool", "core.ignoreCase") == "true"
-		// A linked work tree keeps this file elsewhere.
-		excludes = append(excludes, git(ctx, root, "rev-parse", "--path-format=absolute", "--git-path", "info/exclude"))
-	}
-	for _, file := range excludes {
-		g.addPatterns(file, "")
-	}
-	if g.prefix != "." && g.ignores(".", true) {
-		g.leaveRepository(excludes)
-	}
+	g := &gitIgnores{dir: dir, trees: map[string]ignorer{}}
+	g.git = func(dir, stdin string, args ...string) (string, bool) { return runGit(ctx, dir, stdin, args) }
 	return g
 }
 
-// userExcludesFile returns the file with the patterns for all of a user's repositories.
-func userExcludesFile(ctx context.Context, dir string) string {
+// open returns the ignorer for the project's directory or a repository inside it.
+func (g *gitIgnores) open(dir string) ignorer {
+	root := repositoryOf(dir)
 	config := cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(os.Getenv("HOME"), ".config"))
-	return cmp.Or(git(ctx, dir, "config", "--path", "core.excludesFile"), filepath.Join(config, "git", "ignore"))
+	users, _ := g.git(root, "", "config", "--path", "core.excludesFile")
+	// A linked work tree keeps this file elsewhere.
+	local, _ := g.git(root, "", "rev-parse", "--path-format=absolute", "--git-path", "info/exclude")
+	excludes := []string{
+		cmp.Or(users, filepath.Join(config, "git", "ignore")), cmp.Or(local, filepath.Join(root, ".git/info/exclude")),
+	}
+	var parents []string
+	for parent := dir; parent != root; {
+		parent = filepath.Dir(parent)
+		parents = append([]string{filepath.Join(parent, ".gitignore")}, parents...)
+	}
+	for _, file := range append(excludes, parents...) {
+		g.fail(checkPatterns(file))
+	}
+	if repo := openRepository(g.git, dir); repo != nil {
+		for _, file := range parents {
+			g.fail(checkNotLinked(file))
+		}
+		return repo
+	}
+	return newMatcher(root, dir, excludes, parents)
 }
 
-// leaveRepository is for a directory that its repository ignores as a whole, such as scratch/try. It applies the
-// excludes and each parent's .gitignore as if they were the directory's own. It skips a file whose patterns ignore
-// everything, as those of a repository for dotfiles do.
-func (g *gitIgnores) leaveRepository(excludes []string) {
-	parent := g.root
-	for part := range strings.SplitSeq(g.prefix, "/") {
-		excludes = append(excludes, filepath.Join(parent, ".gitignore"))
-		parent = filepath.Join(parent, part)
-	}
-	g.root, g.prefix, g.loaded, g.matcher = g.dir, ".", map[string]bool{}, gitignore.New("")
-	for _, file := range excludes {
-		alone := gitIgnores{matcher: gitignore.New("")}
-		alone.addPatterns(file, "")
-		if !alone.matcher.Match("any.py") {
-			g.addPatterns(file, "")
+func (g *gitIgnores) fail(err error) { g.err = cmp.Or(g.err, err) }
+
+// ignores takes a path relative to the directory. After a failure, which g.err reports, it ignores everything.
+func (g *gitIgnores) ignores(name string, isDir bool) bool {
+	for top := name; top != "."; {
+		top = path.Dir(top)
+		tree := g.visit(top)
+		if tree == nil {
+			continue
+		}
+		ignored, err := tree.ignores(strings.TrimPrefix(name, top+"/"), isDir)
+		g.fail(err)
+		if ignored {
+			return true
 		}
 	}
+	return g.err != nil
 }
 
-// ignores takes a path relative to the directory.
-func (g *gitIgnores) ignores(name string, isDir bool) bool {
-	inRepository := path.Join(g.prefix, name)
-	g.loadPatterns(path.Dir(inRepository))
-	if g.tracked[name] {
-		return false
+// visit returns the ignorer of a directory that is the top of a tree, and otherwise nil.
+func (g *gitIgnores) visit(dir string) ignorer {
+	tree, visited := g.trees[dir]
+	if visited {
+		return tree
 	}
-	return g.matcher.MatchPath(g.fold(inRepository), isDir)
+	location := filepath.Join(g.dir, dir)
+	if dir == "." || exists(filepath.Join(location, ".git")) {
+		tree = g.open(location)
+	}
+	g.trees[dir] = tree
+	g.fail(checkPatterns(filepath.Join(location, ".gitignore")))
+	if _, gitDecides := g.visit(".").(*repository); gitDecides {
+		g.fail(checkNotLinked(filepath.Join(location, ".gitignore")))
+	}
+	return tree
 }
 
-// loadPatterns reads the .gitignore of dir after those of its parents, because later patterns win.
-func (g *gitIgnores) loadPatterns(dir string) {
-	if g.loaded[dir] {
-		return
-	}
-	g.loaded[dir] = true
-	scope := ""
-	if dir != "." {
-		scope = dir
-		g.loadPatterns(path.Dir(dir))
-	}
-	g.addPatterns(filepath.Join(g.root, dir, ".git", "info", "exclude"), scope) // of a nested repository
-	g.addPatterns(filepath.Join(g.root, dir, ".gitignore"), scope)
+// repository holds Git's answers for a directory in a work tree.
+type repository struct {
+	dir     string
+	git     gitFunc
+	ignored map[string]bool // by the path relative to dir
 }
 
-func (g *gitIgnores) addPatterns(file, scope string) {
-	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
-		text, _ := os.ReadFile(file) // Git also skips a file that it cannot read
-		g.matcher.AddPatterns([]byte(g.fold(strings.TrimPrefix(string(text), "\ufeff"))), g.fold(scope))
+// openRepository returns nil if Git has no answer: it is missing, dir is in no repository that it trusts, or the
+// repository ignores dir as a whole.
+func openRepository(git gitFunc, dir string) *repository {
+	tracked, ok := git(dir, "", "ls-files", "-z", "--recurse-submodules")
+	if !ok {
+		return nil
 	}
+	if dir != repositoryOf(dir) && tracked == "" {
+		if self, _ := git(filepath.Dir(dir), "./"+filepath.Base(dir), checkIgnore()...); self != "" {
+			return nil
+		}
+	}
+	// These lists only save calls of check-ignore, which also answers for what they lack.
+	untracked := []string{"ls-files", "-z", "--others", "--exclude-standard"}
+	ignored, _ := git(dir, "", append(untracked, "--ignored", "--directory")...)
+	kept, _ := git(dir, "", untracked...)
+	r := &repository{dir: dir, git: git, ignored: map[string]bool{}}
+	for name := range strings.SplitSeq(ignored, "\x00") {
+		r.ignored[name] = true // the final slash keeps a directory unknown, because only its files may be ignored
+	}
+	for name := range strings.SplitSeq(tracked+kept, "\x00") {
+		for name = path.Clean(name); name != "."; name = path.Dir(name) {
+			r.ignored[name] = false
+		}
+	}
+	return r
 }
 
-func (g *gitIgnores) fold(text string) string {
-	if g.ignoreCase {
-		return strings.ToLower(text)
+func checkIgnore() []string { return []string{"check-ignore", "-z", "--stdin", "--no-index"} }
+
+func (r *repository) ignores(name string, _ bool) (bool, error) {
+	if ignored, known := r.ignored[name]; known {
+		return ignored, nil
 	}
-	return text
+	parent := filepath.Join(r.dir, path.Dir(name))
+	if resolved, _ := filepath.EvalSymlinks(parent); resolved != parent {
+		return false, nil // Git does not follow links; see checkBehindLink
+	}
+	siblings, _ := os.ReadDir(parent) // one call answers for all of them
+	var unknown strings.Builder
+	for _, sibling := range siblings {
+		other := path.Join(path.Dir(name), sibling.Name())
+		if _, known := r.ignored[other]; !known {
+			r.ignored[other] = false
+			unknown.WriteString("./" + other + "\x00") // a leading colon would have a meaning
+		}
+	}
+	output, ok := r.git(r.dir, unknown.String(), checkIgnore()...)
+	if !ok {
+		return true, errors.New("git check-ignore has failed in " + parent + "; run git status there to see why")
+	}
+	for other := range strings.SplitSeq(output, "\x00") {
+		r.ignored[path.Clean(other)] = true
+	}
+	return r.ignored[name], nil
 }
 
 // repositoryOf returns the top of the work tree that contains dir, or else dir.
@@ -123,15 +173,16 @@ func repositoryOf(dir string) string {
 	return dir
 }
 
-// git returns the output of a command, or "" without Git or a repository.
-func git(ctx context.Context, dir string, args ...string) string {
+func runGit(ctx context.Context, dir, stdin string, args []string) (output string, ok bool) {
 	// The configuration of a downloaded project could name any program, as its file system monitor or as the way to
 	// fetch a missing object. Even a clone can bring such a configuration, in a directory that looks like a repository.
 	safe := []string{"-c", "core.fsmonitor=false", "-c", "safe.bareRepository=explicit", "-C", dir}
 	cmd := exec.CommandContext(ctx, "git", append(safe, args...)...)
 	cmd.Env = append(os.Environ(), "GIT_ALLOW_PROTOCOL=", "GIT_NO_LAZY_FETCH=1")
-	out, _ := cmd.Output()
-	return strings.TrimSuffix(string(out), "\n")
+	cmd.Stdin = strings.NewReader(stdin)
+	out, err := cmd.Output()
+	foundNothing := cmd.ProcessState.ExitCode() == 1
+	return string(bytes.TrimSuffix(out, []byte("\n"))), err == nil || foundNothing
 }
 
 func exists(path string) bool {

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -79,7 +80,8 @@ func (r *Rules) List() (Listing, error) {
 		return nil, err
 	}
 	w := walker{Rules: r}
-	if err := w.walk(".", "", []fs.FileInfo{root}); err != nil {
+	err = w.walk(".", "", []fs.FileInfo{root})
+	if err := cmp.Or(r.Err(), err); err != nil {
 		return nil, err
 	}
 	_, bytes := w.entries.Sent()

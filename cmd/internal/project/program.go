@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -24,9 +25,12 @@ func Runner() model.File { return model.File{Name: ".hearth-run.py", Mode: 0o600
 // NotebookRequirements are the libraries that Runner needs for a notebook.
 const NotebookRequirements = "nbclient>=0.7\nipykernel>=6"
 
+// maxNotebookBytes leaves room for the saved outputs, which are not sent.
+const maxNotebookBytes = 256 << 20
+
 // CheckNotebook fails unless a file is a Jupyter notebook with Python code. It returns that code.
 func CheckNotebook(location string) (code string, err error) {
-	data, err := os.ReadFile(location)
+	text, err := usertext.ReadFile(location, maxNotebookBytes)
 	if err != nil {
 		return "", err
 	}
@@ -37,7 +41,7 @@ func CheckNotebook(location string) (code string, err error) {
 			Source json.RawMessage // a text, or a list of lines
 		}
 	}
-	if err := json.Unmarshal(data, &notebook); err != nil {
+	if err := json.Unmarshal([]byte(text), &notebook); err != nil {
 		return "", fmt.Errorf("%s is not a Jupyter notebook (%w); open and save it in Jupyter", location, err)
 	}
 	if language := notebook.Metadata.Kernelspec.Language; language != "" && !strings.EqualFold(language, "python") {
@@ -62,7 +66,7 @@ func CheckNotebook(location string) (code string, err error) {
 // returns anything else unchanged.
 func WithoutOutputs(data []byte) []byte {
 	var notebook map[string]any
-	if json.Unmarshal(data, &notebook) != nil {
+	if json.Unmarshal([]byte(usertext.Lenient(data)), &notebook) != nil {
 		return data
 	}
 	metadata, _ := notebook["metadata"].(map[string]any)

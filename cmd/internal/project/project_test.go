@@ -79,7 +79,24 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 			script: "git init -q; git config core.ignoreCase true; new A b ../.config/git/ignore; echo A >../.config/git/ignore",
 			want:   "b",
 		},
-		"endless patterns": {script: "ln -s /dev/zero .gitignore; new a", want: "a"},
+		"a key in any encoding": {
+			script: `k='-----BEGIN PRIVATE KEY-----'; for e in UTF-16 UTF-16BE UTF-32; do echo "$k" | iconv -t $e >$e.json; done
+				printf "\\374 $k" >latin1; printf '\357\273\277spark.authenticate.secret=x' >marked; printf '\377\376\000' >binary
+				(echo "$k"; seq 10000) | iconv -t UTF-16 >long`,
+			want: "binary",
+		},
+		"patterns from Notepad": {script: `printf '\357\273\277a\r\n# M\344rz\r\nb\r\n' >.gitignore; new a b c`, want: "c"},
+		"Git reads Notepad's patterns": {
+			script: `git init -q; printf '\357\273\277a\r\n# M\344rz\r\nb\r\n' >.gitignore; new a b c`,
+			want:   "c",
+		},
+		"a repository in a repository": {
+			script: "git init -q; git init -q d; echo a >d/.git/info/exclude; echo c >.gitignore; new d/a d/b d/c",
+			want:   "d/b",
+		},
+		"links in a repository": {script: "git init -q; new d/a d/b; echo /d/b >.gitignore; ln -s d l", want: "d/a l/a"},
+		"an unread .gitignore":  {script: "git init -q; echo d >.gitignore; new a d/a; echo a | iconv -t UTF-16 >d/.gitignore", want: "a"},
+		"endless patterns":      {script: "ln -s /dev/zero .gitignore; new a", want: "a"},
 		"links": {
 			script: "new ../out d/a d/b .env; echo /d/b >.gitignore; ln -s ../out o; ln -s .env e; ln -s d l; ln -s .. d/up; ln -s no gone; mkfifo f",
 			want:   "d/a l/a",
@@ -104,6 +121,56 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 				t.Errorf("got %q, want %q: %v", got, tc.want, listing)
 			}
 		})
+	}
+}
+
+// A program may write to logs/, although Git ignores everything that is there now.
+func TestList_AgreesWithGitAboutDirectories(t *testing.T) {
+	newProject(t, `git init -q; printf '*.log\nout/\n:x/' >.gitignore; new logs/a.log out/a; mkdir -p empty/out :x :y`)
+	got := strings.Join(list(t, ".").Listing.sentNames(), " ")
+	if want := ".gitignore :y/ empty/ logs/"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestList_AppliesTheRepositorysPatternsWithoutGit(t *testing.T) {
+	newProject(t, "git init -q ..; echo project/a >../.gitignore; echo b >../.git/info/exclude; new a b c")
+	t.Setenv("PATH", "")
+	if got := list(t, ".").Listing.sentNames(); !slices.Equal(got, []string{"c"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestList_RefusesPatternsThatGitWouldMisread(t *testing.T) {
+	for script, want := range map[string]string{
+		`echo a | iconv -t UTF-16 >.gitignore`:                                     "project/.gitignore: line 1 is in UTF-16",
+		`git init -q; new d/a; (echo b; echo a | iconv -t UTF-16LE) >d/.gitignore`: "d/.gitignore: line 2 is in UTF-16",
+		`git init -q ..; printf 'b\nM\344rz' >../.gitignore`:                       ".gitignore: line 2 is not valid UTF-8",
+		`git init -q; printf 'a\rb\r' >.git/info/exclude`:                          "exclude: its lines end in CR",
+		`git init -q; echo a >list; ln -s list .gitignore`:                         ".gitignore is a symbolic link",
+	} {
+		newProject(t, script+"; new a")
+		rules, err := NewRules(t.Context(), ".")
+		if err == nil {
+			_, err = rules.List()
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", script, err, want)
+		}
+	}
+}
+
+func TestNotebook_IsReadInAnyUnicodeEncoding(t *testing.T) {
+	newProject(t, `n='{"cells": [{"cell_type": "code", "source": "ü()", "outputs": [{"text": "salaries"}]}]}'
+		printf '\357\273\277%s\r\n' "$n" >marked; echo "$n" | iconv -f UTF-8 -t UTF-16 >wide`)
+	for _, name := range []string{"marked", "wide"} {
+		if code, err := CheckNotebook(name); code != "ü()\n" || err != nil {
+			t.Errorf("%s: got %q, %v", name, code, err)
+		}
+		data, _ := os.ReadFile(name)
+		if got, want := WithoutOutputs(data), `{"cells":[{"cell_type":"code","execution_count":null,"outputs":[],"source":"ü()"}]}`; string(got) != want {
+			t.Errorf("%s: got %q, want %s", name, got, want)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"github.com/git-pkgs/gitignore"
 
 	"github.com/hearthd/hearth/internal/projectzip"
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // Reason says why a file or directory stays on this machine. It is empty for one that is sent.
@@ -71,7 +73,7 @@ type Rules struct {
 	linkedDirs             []string           // likewise
 }
 
-// NewRules returns the rules for a directory. It runs Git, if that is installed.
+// NewRules returns the rules for a directory. They run Git, if that is installed, until ctx ends.
 func NewRules(ctx context.Context, dir string) (*Rules, error) {
 	dir, err := realPath(dir)
 	if err != nil {
@@ -103,6 +105,10 @@ func realPath(location string) (string, error) {
 
 // Dir returns the directory's absolute path.
 func (r *Rules) Dir() string { return r.dir }
+
+// Err reports a file of patterns that Git would misread, or a failure of Git, among the paths checked so far. All
+// later paths count as ignored.
+func (r *Rules) Err() error { return r.git.err }
 
 // Find returns the name in the project of a path that the user has typed. That is relative to the current directory,
 // or else to the project. ok is false if the path does not exist or lies outside.
@@ -216,7 +222,8 @@ func isEnvironmentOrCache(dir string) bool {
 
 func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool {
 	isProgram := isCode(info.Name()) || path.Ext(info.Name()) == ".ipynb"
-	if isProgram || !info.Mode().IsRegular() || info.Size() > maxCredentialBytes {
+	const maxBytesPerLetter = 4 // a line break in UTF-16
+	if isProgram || !info.Mode().IsRegular() || info.Size() > maxBytesPerLetter*maxCredentialBytes {
 		return false
 	}
 	file, err := open()
@@ -225,7 +232,12 @@ func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool
 	}
 	defer func() { _ = file.Close() }()
 	data, _ := io.ReadAll(file)
-	return credentialText.Match(data)
+	text := usertext.Lenient(data)
+	if min(len(data), len(text)) > maxCredentialBytes {
+		return false
+	}
+	// Without its NUL bytes, ASCII can be found in any encoding, even in a file that mixes several.
+	return credentialText.MatchString(text) || credentialText.Match(bytes.ReplaceAll(data, []byte{0}, nil))
 }
 
 func isCode(name string) bool { return path.Ext(name) == ".py" }

@@ -51,6 +51,9 @@ func (r *Reader) privateFiles(ctx context.Context, p project.Package, wheel *zip
 			private = append(private, entry.Name)
 		}
 	}
+	if err := rules.Err(); err != nil {
+		return nil, err
+	}
 	if inProject { // its listing names the private files, and has the undeclared ones
 		return private, nil
 	}
