@@ -7,13 +7,17 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// BaseFeatureLevel is the level of the empty state. Every version supports it. See
-// docs/internals/adr/0023-feature-levels.md.
-const BaseFeatureLevel = 1
+// The feature levels. See docs/internals/adr/0023-feature-levels.md.
+const (
+	// BaseFeatureLevel is the level of the empty state. Every version supports it.
+	BaseFeatureLevel = 1
+	// FeatureLevel2 enables the commands and fields that minLevel lists for it.
+	FeatureLevel2 = 2
+)
 
 // MaxFeatureLevel is the highest level that this version supports. Tests of the upgrade mechanism
 // increment it before they start any master. The extra level enables nothing.
-var MaxFeatureLevel uint32 = 1 //nolint:gochecknoglobals // constant outside of tests
+var MaxFeatureLevel uint32 = FeatureLevel2 //nolint:gochecknoglobals // constant outside of tests
 
 // minLevel returns the feature level that a command needs. Every command kind and command field
 // that is added after level 1 must have a case here.
@@ -52,6 +56,9 @@ func (t *tx) raiseFeatureLevel(p *replogv1.RaiseFeatureLevel) Result {
 		return Result{Repeated: true}
 	}
 	t.meta.featureLevel = p.GetLevel()
+	if p.GetLevel() == FeatureLevel2 {
+		t.upgradeToLevel2()
+	}
 	t.changedOnce(ChangeCluster)
 	return Result{}
 }

@@ -61,7 +61,7 @@ func TestFeatureLevel_UnsupportedLevelStopsTheNode(t *testing.T) {
 	}
 }
 
-// Masters of level 1 stop on any other kind of command. Until the first release, add new kinds here.
+// Masters of level 1 stop on any other kind of command.
 func TestFeatureLevel_NewKindsDeclareALevel(t *testing.T) {
 	t.Parallel()
 	known := strings.Fields(`raise_feature_level init_cluster register_master remove_master set_settings

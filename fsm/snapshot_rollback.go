@@ -58,6 +58,9 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
 	}
 	t := beginRollback(backup, v, r)
+	if backup.FeatureLevel() < FeatureLevel2 && v.FeatureLevel() >= FeatureLevel2 {
+		t.upgradeToLevel2()
+	}
 	t.rollBackSchedules(backup, v)
 	t.meta.cluster, t.meta.featureLevel = now.meta.cluster, now.meta.featureLevel
 	for _, m := range t.masters.collect(nil) {
