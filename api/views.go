@@ -121,6 +121,8 @@ const (
 	// AlarmSharedAccount is raised by every master that requires tokens while a worker runs all
 	// users' work under one Unix account.
 	AlarmSharedAccount AlarmKind = "SHARED_ACCOUNT"
+	// AlarmTimeZones is raised by every master while workers differ in their time zones, and the cluster has none.
+	AlarmTimeZones AlarmKind = "TIME_ZONES"
 	// AlarmSecretsKey is raised by a master whose key file is unusable, lacks the key of a secret,
 	// or starts with another key than a peer's.
 	AlarmSecretsKey AlarmKind = "SECRETS_KEY"

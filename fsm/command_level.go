@@ -25,6 +25,11 @@ func minLevel(c *replogv1.Command) uint32 {
 	if raise := c.GetRaiseFeatureLevel(); raise != nil {
 		return max(raise.GetLevel(), 1) - 1 // no level is skipped
 	}
+	for _, s := range c.GetSetSettings().GetSettings() {
+		if s.GetName() == model.SettingTimeZone {
+			return FeatureLevel2
+		}
+	}
 	return BaseFeatureLevel
 }
 

@@ -23,6 +23,10 @@ const (
 	CapabilitySandbox = CapabilityPrefix + "sandbox"
 )
 
+// TimeZoneLabel is the label in which a worker reports the time zone of its host. It is no capability, but operators
+// cannot set it either.
+const TimeZoneLabel = CapabilityPrefix + "time-zone"
+
 // Capabilities maps each capability to what gives it to a worker.
 func Capabilities() map[string]string {
 	const cgroups = "run workers in a delegated cgroup, as the systemd unit does"

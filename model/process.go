@@ -51,8 +51,8 @@ type ProcessSpec struct {
 	// ScheduledTime is the due time for which a schedule has started the job, in RFC 3339 with the offset of the
 	// schedule's time zone. Processes get it in EnvScheduledTime.
 	ScheduledTime string
-	// TimeZone is the IANA name of that schedule's time zone. Processes get it in TZ, unless the job or the cluster
-	// has chosen a zone.
+	// TimeZone is the IANA name of the zone that processes get in TZ, unless the job chooses another. It is that of the
+	// job's driver, of its schedule, or of the cluster at its submission. If it is empty, processes have their worker's.
 	TimeZone string
 }
 
@@ -185,6 +185,25 @@ type Command struct {
 	Argv []string
 	Env  []string // "NAME=value", added to the worker's minimal base environment
 	Dir  string   // "" = the executor's own directory
+}
+
+// tryDirPrefix starts the variable in which clients of feature level 1 name the submitter's directory, if they doubt
+// that the workers have it.
+const tryDirPrefix = "HEARTH_TRY_DIR="
+
+// WithStoredDir returns c with the directory of the variable HEARTH_TRY_DIR as its Dir, and without that variable.
+// It returns false and c if there is nothing to convert.
+func (c Command) WithStoredDir() (Command, bool) {
+	namesDir := func(entry string) bool { return strings.HasPrefix(entry, tryDirPrefix+"/") }
+	i := slices.IndexFunc(c.Env, namesDir)
+	if i < 0 || c.Dir != "" {
+		return c, false
+	}
+	c.Dir, c.Env = c.Env[i][len(tryDirPrefix):], slices.DeleteFunc(slices.Clone(c.Env), namesDir)
+	if len(c.Env) == 0 {
+		c.Env = nil // as after decoding
+	}
+	return c, true
 }
 
 // File is a small file embedded in a spec. The worker writes it to each executor's directory before

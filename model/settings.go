@@ -59,6 +59,10 @@ type Settings struct {
 	// HistoryServerURL is the address at which browsers reach Spark's History Server, or empty.
 	HistoryServerURL string
 
+	// TimeZone is the IANA name of the zone that new jobs and schedules get. If it is empty, a job has the zone of its
+	// worker, and a schedule has UTC.
+	TimeZone string
+
 	// SparkDefaults holds the Spark properties that apply unless a user sets them.
 	SparkDefaults map[string]string
 }
@@ -90,10 +94,11 @@ func (s Settings) Equal(o Settings) bool {
 	users := slices.Equal(s.Users, o.Users) && slices.EqualFunc(s.Groups, o.Groups, Group.Equal)
 	history := s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords &&
 		s.HistoryServerURL == o.HistoryServerURL
-	spark := s.SparkOverhead == o.SparkOverhead && maps.Equal(s.SparkDefaults, o.SparkDefaults)
+	jobs := s.TimeZone == o.TimeZone && s.SparkOverhead == o.SparkOverhead &&
+		maps.Equal(s.SparkDefaults, o.SparkDefaults)
 	scheduling := order && placement && drivers && delays
 	tenants := limits && users && slices.Equal(s.Identities, o.Identities)
-	return scheduling && tenants && history && spark
+	return scheduling && tenants && history && jobs
 }
 
 // Setting names, as used in the CLI and in log commands.
@@ -114,6 +119,7 @@ const (
 	SettingPreemptAfter          = "preempt_after"
 	SettingPreemptGrace          = "preempt_grace"
 	SettingSparkOverhead         = "spark_memory_overhead"
+	SettingTimeZone              = "time_zone"
 	SettingHistoryRetention      = "history_retention"
 	SettingHistoryMaxRecords     = "history_max_records"
 	SettingHistoryServerURL      = "history_server_url"
@@ -122,7 +128,7 @@ const (
 // SettingNames lists the settings in the order in which they are shown.
 func SettingNames() []string {
 	return []string{
-		SettingPolicy, SettingPreemptAfter, SettingPreemptGrace, SettingSparkOverhead,
+		SettingPolicy, SettingPreemptAfter, SettingPreemptGrace, SettingSparkOverhead, SettingTimeZone,
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
 		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare, SettingDriverHeadroom, SettingKillGrace,
 		SettingUserCores, SettingUserMemory, SettingUserWaiting, SettingUserWaitingSize,
@@ -181,6 +187,8 @@ func (s *Settings) Set(name, value string) error {
 		err = setInt(&s.HistoryMaxRecords, value)
 	case SettingHistoryServerURL:
 		s.HistoryServerURL = value
+	case SettingTimeZone:
+		err = setZone(&s.TimeZone, value)
 	default:
 		var known bool
 		known, err = s.setOption(name, value)
@@ -236,6 +244,8 @@ func (s Settings) Get(name string) string {
 		return strconv.Itoa(s.HistoryMaxRecords)
 	case SettingHistoryServerURL:
 		return s.HistoryServerURL
+	case SettingTimeZone:
+		return s.TimeZone
 	}
 	return ""
 }
@@ -267,6 +277,15 @@ func (s Settings) validateSparkDefaults() error {
 		return fmt.Errorf("%w: the Spark defaults take %d bytes, and the limit is %d: remove some",
 			ErrInvalid, size, MaxSparkDefaultsBytes)
 	}
+	return nil
+}
+
+// setZone checks only the form of a name. The leader looks it up, because masters may know different zones.
+func setZone(p *string, value string) error {
+	if !zoneName.MatchString(value) {
+		return fmt.Errorf("%w: %.64q: must be like Europe/Berlin", ErrInvalid, value)
+	}
+	*p = value
 	return nil
 }
 

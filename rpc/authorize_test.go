@@ -150,6 +150,7 @@ Peer/Authenticate            m
 Peer/RequireFeatureLevel     m
 Peer/Samples                 m
 Peer/Series                  m
+Worker/CheckDirectory        m
 Worker/Identify              m
 Worker/ReadLog               m
 Executors/Session            m w c v s o C  d

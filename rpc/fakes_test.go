@@ -174,6 +174,10 @@ func (f *fakeServices) Series(context.Context, string) (wire.SeriesPage, error) 
 	return wire.SeriesPage{}, nil
 }
 
+func (f *fakeServices) CheckDirectory(context.Context, wire.DirectoryRequest) (bool, error) {
+	return true, nil
+}
+
 func (f *fakeServices) Identify(context.Context) (wire.WorkerIdentity, error) {
 	return wire.WorkerIdentity{Worker: "fake"}, nil
 }

@@ -190,8 +190,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 
 		pb.Peer_RequireFeatureLevel_FullMethodName: {route: localWrite, rule: master},
 
-		pb.Worker_Identify_FullMethodName: {route: local, rule: master},
-		pb.Worker_ReadLog_FullMethodName:  {route: blocking, rule: master},
+		pb.Worker_CheckDirectory_FullMethodName: {route: local, rule: master},
+		pb.Worker_Identify_FullMethodName:       {route: local, rule: master},
+		pb.Worker_ReadLog_FullMethodName:        {route: blocking, rule: master},
 
 		pb.Executors_Session_FullMethodName: {route: blocking, rule: executor},
 	}

@@ -20,6 +20,8 @@ type WorkerService interface {
 	Identify(ctx context.Context) (wire.WorkerIdentity, error)
 	// ReadLog streams an executor's output from disk. See ClusterService.ReadLog.
 	ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error
+	// CheckDirectory reports whether a directory exists, and the owner's account may enter it.
+	CheckDirectory(ctx context.Context, req wire.DirectoryRequest) (usable bool, err error)
 }
 
 type workerServer struct {
@@ -38,6 +40,14 @@ func (s *workerServer) ReadLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[
 	})
 }
 
+func (s *workerServer) CheckDirectory(
+	ctx context.Context, in *pb.CheckDirectoryRequest,
+) (*pb.CheckDirectoryResponse, error) {
+	req := wire.DirectoryRequest{Path: in.GetPath(), Owner: in.GetOwner(), OwnerUnlinked: in.GetOwnerUnlinked()}
+	usable, err := s.svc.CheckDirectory(ctx, req)
+	return &pb.CheckDirectoryResponse{Usable: usable}, err
+}
+
 type workerClient struct{ pb pb.WorkerClient }
 
 var _ WorkerService = (*workerClient)(nil)
@@ -53,4 +63,10 @@ func (c *workerClient) Identify(ctx context.Context) (wire.WorkerIdentity, error
 func (c *workerClient) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, mdReader, string(limit.UserFrom(ctx)))
 	return receiveLog(ctx, c.pb.ReadLog, req, send)
+}
+
+func (c *workerClient) CheckDirectory(ctx context.Context, req wire.DirectoryRequest) (bool, error) {
+	in := &pb.CheckDirectoryRequest{Path: req.Path, Owner: req.Owner, OwnerUnlinked: req.OwnerUnlinked}
+	out, err := callRead(ctx, c.pb.CheckDirectory, in)
+	return out.GetUsable(), err
 }

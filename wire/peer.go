@@ -90,6 +90,14 @@ type RecordAuditRequest struct {
 	Lines  []model.AuditLine // at most MaxAuditLines
 }
 
+// DirectoryRequest asks a worker whether a user's processes could start in a directory.
+type DirectoryRequest struct {
+	Path string // absolute
+	// Owner and OwnerUnlinked select the Unix account, as in LaunchRequest.
+	Owner         string
+	OwnerUnlinked bool
+}
+
 // WorkerIdentity identifies a worker process.
 type WorkerIdentity struct {
 	Worker      model.WorkerID

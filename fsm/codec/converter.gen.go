@@ -847,6 +847,7 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt64((*source).HistoryMaxRecords)
 		modelSettings.HistoryServerURL = (*source).HistoryServerUrl
+		modelSettings.TimeZone = (*source).TimeZone
 		modelSettings.SparkDefaults = decodeLabels((*source).SparkDefaults)
 	}
 	return modelSettings
@@ -898,6 +899,7 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 			replogv1Settings.Identities[l] = modelIdentityToPReplogv1Identity(source.Identities[l])
 		}
 	}
+	replogv1Settings.TimeZone = source.TimeZone
 	return &replogv1Settings
 }
 

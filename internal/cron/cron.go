@@ -1,14 +1,14 @@
 package cron
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
-	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
-	_ "time/tzdata" // for hosts without a time zone database
+
+	"github.com/hearthd/hearth/internal/timezone"
 )
 
 const (
@@ -35,7 +35,7 @@ type Schedule struct {
 // Parse parses five standard fields or a descriptor such as @daily. zone is an IANA name, and empty means UTC.
 // It rejects an expression that is never due.
 func Parse(expr, zone string) (*Schedule, error) {
-	location, err := loadZone(zone)
+	location, err := timezone.Load(cmp.Or(zone, timezone.UTC))
 	if err != nil {
 		return nil, err
 	}
@@ -54,27 +54,6 @@ func Parse(expr, zone string) (*Schedule, error) {
 		return nil, fmt.Errorf("schedule %q is never due; check the day of month and the month", expr)
 	}
 	return s, nil
-}
-
-// zones maps the names that have been loaded to their *time.Location.
-var zones sync.Map //nolint:gochecknoglobals // a cache of the host's time zone database
-
-func loadZone(name string) (*time.Location, error) {
-	if name == "" {
-		return time.UTC, nil
-	}
-	cached, _ := zones.Load(name)
-	if location, ok := cached.(*time.Location); ok {
-		return location, nil
-	}
-	// IANA names start with a capital. Others, such as localtime and right/UTC, depend on the host, as Local does.
-	portable := name != "Local" && name[0] >= 'A' && name[0] <= 'Z' && name == path.Clean(name)
-	location, err := time.LoadLocation(name)
-	if err != nil || !portable {
-		return nil, fmt.Errorf("unknown time zone %.64q; give an IANA name, such as Europe/Berlin or UTC", name)
-	}
-	zones.Store(name, location)
-	return location, nil
 }
 
 // Zone returns the schedule's time zone.

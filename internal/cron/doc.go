@@ -8,6 +8,4 @@
 //   - An expression whose minute or hour starts with *, such as "*/15 * * * *", is due whenever the clock
 //     shows a matching time. So it keeps its rhythm in real time. One that names a single time of
 //     day, such as "0 */24 * * *", is a fixed time.
-//
-// The binary embeds the time zone database, for hosts that have none.
 package cron

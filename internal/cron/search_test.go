@@ -9,6 +9,8 @@ import (
 	gocron "github.com/netresearch/go-cron"
 
 	"github.com/hearthd/hearth/test/support/testtier"
+
+	"github.com/hearthd/hearth/internal/timezone"
 )
 
 // referenceNext is Next with the parser and the search of another library. It repeats the search in every period.
@@ -62,7 +64,7 @@ func TestSchedule_NextAgreesWithTheLibrary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		zone, err := loadZone(pick("UTC", "Europe/Berlin", "Australia/Lord_Howe", "America/Santiago", "America/Havana",
+		zone, err := timezone.Load(pick("UTC", "Europe/Berlin", "Australia/Lord_Howe", "America/Santiago", "America/Havana",
 			"Africa/Casablanca", "Pacific/Apia", "Antarctica/Troll"))
 		if err != nil {
 			t.Fatal(err)

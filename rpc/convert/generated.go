@@ -2111,6 +2111,7 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt((*source).HistoryMaxRecords)
 		modelSettings.HistoryServerURL = (*source).HistoryServerUrl
+		modelSettings.TimeZone = (*source).TimeZone
 		modelSettings.SparkDefaults = (*source).SparkDefaults
 	}
 	return modelSettings
@@ -2162,6 +2163,7 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 			clusterv1SettingsView.Identities[l] = modelIdentityToPClusterv1Identity(source.Identities[l])
 		}
 	}
+	clusterv1SettingsView.TimeZone = source.TimeZone
 	return &clusterv1SettingsView
 }
 

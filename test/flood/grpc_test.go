@@ -151,7 +151,7 @@ func grpcEntries() []entry {
 		"Peer.Promise", "Peer.PeerStats", "Peer.ReportHash", "Peer.LeaderGone", "Peer.Authenticate", "Peer.Samples", "Peer.Series",
 		"Peer.RequireFeatureLevel",
 		// Not served by masters.
-		"Worker.Identify", "Worker.ReadLog", "Executors.Session",
+		"Worker.CheckDirectory", "Worker.Identify", "Worker.ReadLog", "Executors.Session",
 	} {
 		entries = append(entries, entry{name: name, kind: forbidden, request: empty})
 	}

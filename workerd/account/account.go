@@ -166,12 +166,16 @@ func (u *Account) Environ(env []string) []string {
 }
 
 // CannotEnter reports whether the account lacks the permission to enter dir.
-func (u *Account) CannotEnter(dir string) bool {
-	err := u.impersonate(func() error {
+func (u *Account) CannotEnter(dir string) bool { return errors.Is(u.enter(dir), fs.ErrPermission) }
+
+// CanEnter reports whether dir exists, and the account may enter it. It blocks for as long as the file system does.
+func (u *Account) CanEnter(dir string) bool { return u.enter(dir) == nil }
+
+func (u *Account) enter(dir string) error {
+	return u.impersonate(func() error {
 		_, err := os.Stat(dir + "/.")
 		return err
 	})
-	return errors.Is(err, fs.ErrPermission)
 }
 
 func (u *Account) credential() *syscall.Credential {

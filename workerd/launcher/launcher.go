@@ -134,6 +134,15 @@ func (l *Launcher) Account(ctx context.Context, lr *wire.LaunchRequest) (*accoun
 	return user, err
 }
 
+// OwnerAccount returns the account for an owner's next job. unlinked is as in wire.LaunchRequest.
+func (l *Launcher) OwnerAccount(ctx context.Context, owner string, unlinked bool) (*account.Account, error) {
+	user, err := l.Accounts.For(ctx, owner)
+	if unlinked && l.Accounts.IsPersonal(user) {
+		return nil, fmt.Errorf("%w: %q is not linked to the Unix account of that name", account.ErrRefused, owner)
+	}
+	return user, err
+}
+
 // Prepare creates the executor's directory and files and returns the request for the supervisor.
 // masters is the default if lr lists no master addresses. Assign must follow. A nil user is the worker's own.
 func (l *Launcher) Prepare(

@@ -1794,6 +1794,7 @@ type SettingsView struct {
 	SparkOverhead      string            `protobuf:"bytes,25,opt,name=spark_overhead,json=sparkOverhead,proto3" json:"spark_overhead,omitempty"`
 	SparkDefaults      map[string]string `protobuf:"bytes,26,rep,name=spark_defaults,json=sparkDefaults,proto3" json:"spark_defaults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Identities         []*Identity       `protobuf:"bytes,27,rep,name=identities,proto3" json:"identities,omitempty"` // sorted by user
+	TimeZone           string            `protobuf:"bytes,43,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1994,6 +1995,13 @@ func (x *SettingsView) GetIdentities() []*Identity {
 		return x.Identities
 	}
 	return nil
+}
+
+func (x *SettingsView) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
 }
 
 // model.Identity documents the fields.
@@ -4566,7 +4574,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rGossipKeyView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\x03R\aholders\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\x87\t\n" +
+	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xa4\t\n" +
 	"\fSettingsView\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -4596,7 +4604,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0espark_defaults\x18\x1a \x03(\v22.hearth.cluster.v1.SettingsView.SparkDefaultsEntryR\rsparkDefaults\x12;\n" +
 	"\n" +
 	"identities\x18\x1b \x03(\v2\x1b.hearth.cluster.v1.IdentityR\n" +
-	"identities\x1a@\n" +
+	"identities\x12\x1b\n" +
+	"\ttime_zone\x18+ \x01(\tR\btimeZone\x1a@\n" +
 	"\x12SparkDefaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc6\x01\n" +

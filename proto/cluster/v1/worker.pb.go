@@ -23,6 +23,111 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// wire.DirectoryRequest documents the fields.
+type CheckDirectoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	OwnerUnlinked bool                   `protobuf:"varint,3,opt,name=owner_unlinked,json=ownerUnlinked,proto3" json:"owner_unlinked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckDirectoryRequest) Reset() {
+	*x = CheckDirectoryRequest{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckDirectoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckDirectoryRequest) ProtoMessage() {}
+
+func (x *CheckDirectoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckDirectoryRequest.ProtoReflect.Descriptor instead.
+func (*CheckDirectoryRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *CheckDirectoryRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CheckDirectoryRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *CheckDirectoryRequest) GetOwnerUnlinked() bool {
+	if x != nil {
+		return x.OwnerUnlinked
+	}
+	return false
+}
+
+type CheckDirectoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Usable        bool                   `protobuf:"varint,1,opt,name=usable,proto3" json:"usable,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckDirectoryResponse) Reset() {
+	*x = CheckDirectoryResponse{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckDirectoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckDirectoryResponse) ProtoMessage() {}
+
+func (x *CheckDirectoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckDirectoryResponse.ProtoReflect.Descriptor instead.
+func (*CheckDirectoryResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CheckDirectoryResponse) GetUsable() bool {
+	if x != nil {
+		return x.Usable
+	}
+	return false
+}
+
 type WorkerIdentity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Worker        string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
@@ -33,7 +138,7 @@ type WorkerIdentity struct {
 
 func (x *WorkerIdentity) Reset() {
 	*x = WorkerIdentity{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[0]
+	mi := &file_cluster_v1_worker_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -45,7 +150,7 @@ func (x *WorkerIdentity) String() string {
 func (*WorkerIdentity) ProtoMessage() {}
 
 func (x *WorkerIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[0]
+	mi := &file_cluster_v1_worker_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -58,7 +163,7 @@ func (x *WorkerIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerIdentity.ProtoReflect.Descriptor instead.
 func (*WorkerIdentity) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{0}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *WorkerIdentity) GetWorker() string {
@@ -94,7 +199,7 @@ type WorkerUp struct {
 
 func (x *WorkerUp) Reset() {
 	*x = WorkerUp{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[1]
+	mi := &file_cluster_v1_worker_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -106,7 +211,7 @@ func (x *WorkerUp) String() string {
 func (*WorkerUp) ProtoMessage() {}
 
 func (x *WorkerUp) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[1]
+	mi := &file_cluster_v1_worker_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -119,7 +224,7 @@ func (x *WorkerUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerUp.ProtoReflect.Descriptor instead.
 func (*WorkerUp) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WorkerUp) GetKind() isWorkerUp_Kind {
@@ -278,7 +383,7 @@ type WorkerDown struct {
 
 func (x *WorkerDown) Reset() {
 	*x = WorkerDown{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[2]
+	mi := &file_cluster_v1_worker_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +395,7 @@ func (x *WorkerDown) String() string {
 func (*WorkerDown) ProtoMessage() {}
 
 func (x *WorkerDown) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[2]
+	mi := &file_cluster_v1_worker_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +408,7 @@ func (x *WorkerDown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDown.ProtoReflect.Descriptor instead.
 func (*WorkerDown) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *WorkerDown) GetKind() isWorkerDown_Kind {
@@ -526,7 +631,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[3]
+	mi := &file_cluster_v1_worker_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +643,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[3]
+	mi := &file_cluster_v1_worker_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +656,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Fence) GetCluster() *ClusterIdentity {
@@ -612,7 +717,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[4]
+	mi := &file_cluster_v1_worker_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -624,7 +729,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[4]
+	mi := &file_cluster_v1_worker_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -637,7 +742,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Offer) GetHostname() string {
@@ -765,7 +870,7 @@ type WorkerHello struct {
 
 func (x *WorkerHello) Reset() {
 	*x = WorkerHello{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[5]
+	mi := &file_cluster_v1_worker_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +882,7 @@ func (x *WorkerHello) String() string {
 func (*WorkerHello) ProtoMessage() {}
 
 func (x *WorkerHello) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[5]
+	mi := &file_cluster_v1_worker_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +895,7 @@ func (x *WorkerHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerHello.ProtoReflect.Descriptor instead.
 func (*WorkerHello) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WorkerHello) GetWorker() string {
@@ -893,7 +998,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[6]
+	mi := &file_cluster_v1_worker_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +1010,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[6]
+	mi := &file_cluster_v1_worker_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +1023,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ExecutorReport) GetRef() *ExecutorRef {
@@ -1034,7 +1139,7 @@ type WorkerReport struct {
 
 func (x *WorkerReport) Reset() {
 	*x = WorkerReport{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[7]
+	mi := &file_cluster_v1_worker_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1151,7 @@ func (x *WorkerReport) String() string {
 func (*WorkerReport) ProtoMessage() {}
 
 func (x *WorkerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[7]
+	mi := &file_cluster_v1_worker_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1164,7 @@ func (x *WorkerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerReport.ProtoReflect.Descriptor instead.
 func (*WorkerReport) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WorkerReport) GetIncarnation() uint64 {
@@ -1110,7 +1215,7 @@ type WorkerStats struct {
 
 func (x *WorkerStats) Reset() {
 	*x = WorkerStats{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[8]
+	mi := &file_cluster_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1122,7 +1227,7 @@ func (x *WorkerStats) String() string {
 func (*WorkerStats) ProtoMessage() {}
 
 func (x *WorkerStats) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[8]
+	mi := &file_cluster_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1135,7 +1240,7 @@ func (x *WorkerStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStats.ProtoReflect.Descriptor instead.
 func (*WorkerStats) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WorkerStats) GetHost() *Used {
@@ -1176,7 +1281,7 @@ type StatsPause struct {
 
 func (x *StatsPause) Reset() {
 	*x = StatsPause{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1293,7 @@ func (x *StatsPause) String() string {
 func (*StatsPause) ProtoMessage() {}
 
 func (x *StatsPause) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[9]
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1306,7 @@ func (x *StatsPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsPause.ProtoReflect.Descriptor instead.
 func (*StatsPause) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StatsPause) GetMs() int64 {
@@ -1223,7 +1328,7 @@ type ProcessStats struct {
 
 func (x *ProcessStats) Reset() {
 	*x = ProcessStats{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1340,7 @@ func (x *ProcessStats) String() string {
 func (*ProcessStats) ProtoMessage() {}
 
 func (x *ProcessStats) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[10]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1353,7 @@ func (x *ProcessStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStats.ProtoReflect.Descriptor instead.
 func (*ProcessStats) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProcessStats) GetRef() *ExecutorRef {
@@ -1290,7 +1395,7 @@ type Used struct {
 
 func (x *Used) Reset() {
 	*x = Used{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1407,7 @@ func (x *Used) String() string {
 func (*Used) ProtoMessage() {}
 
 func (x *Used) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1420,7 @@ func (x *Used) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Used.ProtoReflect.Descriptor instead.
 func (*Used) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Used) GetMilliCores() int64 {
@@ -1348,7 +1453,7 @@ type WorkerLeave struct {
 
 func (x *WorkerLeave) Reset() {
 	*x = WorkerLeave{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1465,7 @@ func (x *WorkerLeave) String() string {
 func (*WorkerLeave) ProtoMessage() {}
 
 func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1478,7 @@ func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeave.ProtoReflect.Descriptor instead.
 func (*WorkerLeave) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerLeave) GetReason() string {
@@ -1402,7 +1507,7 @@ type WorkerWelcome struct {
 
 func (x *WorkerWelcome) Reset() {
 	*x = WorkerWelcome{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1519,7 @@ func (x *WorkerWelcome) String() string {
 func (*WorkerWelcome) ProtoMessage() {}
 
 func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1532,7 @@ func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerWelcome.ProtoReflect.Descriptor instead.
 func (*WorkerWelcome) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerWelcome) GetFence() *Fence {
@@ -1495,7 +1600,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1612,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1625,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportAck) GetSeq() uint64 {
@@ -1566,7 +1671,7 @@ type LaunchRequest struct {
 
 func (x *LaunchRequest) Reset() {
 	*x = LaunchRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1683,7 @@ func (x *LaunchRequest) String() string {
 func (*LaunchRequest) ProtoMessage() {}
 
 func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1696,7 @@ func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequest.ProtoReflect.Descriptor instead.
 func (*LaunchRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LaunchRequest) GetFence() *Fence {
@@ -1746,7 +1851,7 @@ type LaunchSpec struct {
 
 func (x *LaunchSpec) Reset() {
 	*x = LaunchSpec{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1863,7 @@ func (x *LaunchSpec) String() string {
 func (*LaunchSpec) ProtoMessage() {}
 
 func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1876,7 @@ func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchSpec.ProtoReflect.Descriptor instead.
 func (*LaunchSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LaunchSpec) GetProcessSpec() *ProcessSpec {
@@ -1855,7 +1960,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +1972,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +1985,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Gang) GetAttempt() int64 {
@@ -1917,7 +2022,7 @@ type LaunchRequests struct {
 
 func (x *LaunchRequests) Reset() {
 	*x = LaunchRequests{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2034,7 @@ func (x *LaunchRequests) String() string {
 func (*LaunchRequests) ProtoMessage() {}
 
 func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2047,7 @@ func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequests.ProtoReflect.Descriptor instead.
 func (*LaunchRequests) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LaunchRequests) GetFence() *Fence {
@@ -1982,7 +2087,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2099,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2112,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KillRequest) GetFence() *Fence {
@@ -2064,7 +2169,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2181,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2194,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PurgeRequest) GetFence() *Fence {
@@ -2116,7 +2221,7 @@ type AppEndedNotice struct {
 
 func (x *AppEndedNotice) Reset() {
 	*x = AppEndedNotice{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2233,7 @@ func (x *AppEndedNotice) String() string {
 func (*AppEndedNotice) ProtoMessage() {}
 
 func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2246,7 @@ func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEndedNotice.ProtoReflect.Descriptor instead.
 func (*AppEndedNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AppEndedNotice) GetFence() *Fence {
@@ -2168,7 +2273,7 @@ type Reregister struct {
 
 func (x *Reregister) Reset() {
 	*x = Reregister{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2285,7 @@ func (x *Reregister) String() string {
 func (*Reregister) ProtoMessage() {}
 
 func (x *Reregister) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2298,7 @@ func (x *Reregister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reregister.ProtoReflect.Descriptor instead.
 func (*Reregister) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Reregister) GetFence() *Fence {
@@ -2218,7 +2323,7 @@ type LeaveAck struct {
 
 func (x *LeaveAck) Reset() {
 	*x = LeaveAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2335,7 @@ func (x *LeaveAck) String() string {
 func (*LeaveAck) ProtoMessage() {}
 
 func (x *LeaveAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2348,7 @@ func (x *LeaveAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAck.ProtoReflect.Descriptor instead.
 func (*LeaveAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 type WorkerRestart struct {
@@ -2255,7 +2360,7 @@ type WorkerRestart struct {
 
 func (x *WorkerRestart) Reset() {
 	*x = WorkerRestart{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[24]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2372,7 @@ func (x *WorkerRestart) String() string {
 func (*WorkerRestart) ProtoMessage() {}
 
 func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[24]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2385,7 @@ func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRestart.ProtoReflect.Descriptor instead.
 func (*WorkerRestart) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WorkerRestart) GetWindowMs() int64 {
@@ -2298,7 +2403,7 @@ type WorkerStopping struct {
 
 func (x *WorkerStopping) Reset() {
 	*x = WorkerStopping{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[25]
+	mi := &file_cluster_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2415,7 @@ func (x *WorkerStopping) String() string {
 func (*WorkerStopping) ProtoMessage() {}
 
 func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[25]
+	mi := &file_cluster_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2428,7 @@ func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStopping.ProtoReflect.Descriptor instead.
 func (*WorkerStopping) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 type RestartAck struct {
@@ -2334,7 +2439,7 @@ type RestartAck struct {
 
 func (x *RestartAck) Reset() {
 	*x = RestartAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[26]
+	mi := &file_cluster_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2451,7 @@ func (x *RestartAck) String() string {
 func (*RestartAck) ProtoMessage() {}
 
 func (x *RestartAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[26]
+	mi := &file_cluster_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2464,7 @@ func (x *RestartAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartAck.ProtoReflect.Descriptor instead.
 func (*RestartAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 type DrainAck struct {
@@ -2372,7 +2477,7 @@ type DrainAck struct {
 
 func (x *DrainAck) Reset() {
 	*x = DrainAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[27]
+	mi := &file_cluster_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2489,7 @@ func (x *DrainAck) String() string {
 func (*DrainAck) ProtoMessage() {}
 
 func (x *DrainAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[27]
+	mi := &file_cluster_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2502,7 @@ func (x *DrainAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAck.ProtoReflect.Descriptor instead.
 func (*DrainAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DrainAck) GetRefused() string {
@@ -2411,7 +2516,13 @@ var File_cluster_v1_worker_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x17cluster/v1/worker.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"J\n" +
+	"\x17cluster/v1/worker.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"h\n" +
+	"\x15CheckDirectoryRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12%\n" +
+	"\x0eowner_unlinked\x18\x03 \x01(\bR\rownerUnlinked\"0\n" +
+	"\x16CheckDirectoryResponse\x12\x16\n" +
+	"\x06usable\x18\x01 \x01(\bR\x06usable\"J\n" +
 	"\x0eWorkerIdentity\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\xe9\x03\n" +
@@ -2633,10 +2744,11 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\bDrainAck\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused2[\n" +
 	"\x0eWorkerSessions\x12I\n" +
-	"\aSession\x12\x1b.hearth.cluster.v1.WorkerUp\x1a\x1d.hearth.cluster.v1.WorkerDown(\x010\x012\x9a\x01\n" +
+	"\aSession\x12\x1b.hearth.cluster.v1.WorkerUp\x1a\x1d.hearth.cluster.v1.WorkerDown(\x010\x012\x81\x02\n" +
 	"\x06Worker\x12G\n" +
 	"\bIdentify\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.WorkerIdentity\x12G\n" +
-	"\aReadLog\x12\x1d.hearth.cluster.v1.LogRequest\x1a\x1b.hearth.cluster.v1.LogChunk0\x01B6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\aReadLog\x12\x1d.hearth.cluster.v1.LogRequest\x1a\x1b.hearth.cluster.v1.LogChunk0\x01\x12e\n" +
+	"\x0eCheckDirectory\x12(.hearth.cluster.v1.CheckDirectoryRequest\x1a).hearth.cluster.v1.CheckDirectoryResponseB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_worker_proto_rawDescOnce sync.Once
@@ -2650,111 +2762,115 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_cluster_v1_worker_proto_goTypes = []any{
-	(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
-	(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
-	(*WorkerDown)(nil),      // 2: hearth.cluster.v1.WorkerDown
-	(*Fence)(nil),           // 3: hearth.cluster.v1.Fence
-	(*Offer)(nil),           // 4: hearth.cluster.v1.Offer
-	(*WorkerHello)(nil),     // 5: hearth.cluster.v1.WorkerHello
-	(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
-	(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
-	(*WorkerStats)(nil),     // 8: hearth.cluster.v1.WorkerStats
-	(*StatsPause)(nil),      // 9: hearth.cluster.v1.StatsPause
-	(*ProcessStats)(nil),    // 10: hearth.cluster.v1.ProcessStats
-	(*Used)(nil),            // 11: hearth.cluster.v1.Used
-	(*WorkerLeave)(nil),     // 12: hearth.cluster.v1.WorkerLeave
-	(*WorkerWelcome)(nil),   // 13: hearth.cluster.v1.WorkerWelcome
-	(*ReportAck)(nil),       // 14: hearth.cluster.v1.ReportAck
-	(*LaunchRequest)(nil),   // 15: hearth.cluster.v1.LaunchRequest
-	(*LaunchSpec)(nil),      // 16: hearth.cluster.v1.LaunchSpec
-	(*Gang)(nil),            // 17: hearth.cluster.v1.Gang
-	(*LaunchRequests)(nil),  // 18: hearth.cluster.v1.LaunchRequests
-	(*KillRequest)(nil),     // 19: hearth.cluster.v1.KillRequest
-	(*PurgeRequest)(nil),    // 20: hearth.cluster.v1.PurgeRequest
-	(*AppEndedNotice)(nil),  // 21: hearth.cluster.v1.AppEndedNotice
-	(*Reregister)(nil),      // 22: hearth.cluster.v1.Reregister
-	(*LeaveAck)(nil),        // 23: hearth.cluster.v1.LeaveAck
-	(*WorkerRestart)(nil),   // 24: hearth.cluster.v1.WorkerRestart
-	(*WorkerStopping)(nil),  // 25: hearth.cluster.v1.WorkerStopping
-	(*RestartAck)(nil),      // 26: hearth.cluster.v1.RestartAck
-	(*DrainAck)(nil),        // 27: hearth.cluster.v1.DrainAck
-	nil,                     // 28: hearth.cluster.v1.Offer.ResourcesEntry
-	nil,                     // 29: hearth.cluster.v1.Offer.LabelsEntry
-	nil,                     // 30: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	nil,                     // 31: hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	(*Heartbeat)(nil),       // 32: hearth.cluster.v1.Heartbeat
-	(*DrainTerms)(nil),      // 33: hearth.cluster.v1.DrainTerms
-	(*ClusterIdentity)(nil), // 34: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 35: hearth.cluster.v1.ExecutorRef
-	(*ProcessSpec)(nil),     // 36: hearth.cluster.v1.ProcessSpec
-	(*SparkSpec)(nil),       // 37: hearth.cluster.v1.SparkSpec
-	(*Addresses)(nil),       // 38: hearth.cluster.v1.Addresses
-	(*Empty)(nil),           // 39: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),      // 40: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 41: hearth.cluster.v1.LogChunk
+	(*CheckDirectoryRequest)(nil),  // 0: hearth.cluster.v1.CheckDirectoryRequest
+	(*CheckDirectoryResponse)(nil), // 1: hearth.cluster.v1.CheckDirectoryResponse
+	(*WorkerIdentity)(nil),         // 2: hearth.cluster.v1.WorkerIdentity
+	(*WorkerUp)(nil),               // 3: hearth.cluster.v1.WorkerUp
+	(*WorkerDown)(nil),             // 4: hearth.cluster.v1.WorkerDown
+	(*Fence)(nil),                  // 5: hearth.cluster.v1.Fence
+	(*Offer)(nil),                  // 6: hearth.cluster.v1.Offer
+	(*WorkerHello)(nil),            // 7: hearth.cluster.v1.WorkerHello
+	(*ExecutorReport)(nil),         // 8: hearth.cluster.v1.ExecutorReport
+	(*WorkerReport)(nil),           // 9: hearth.cluster.v1.WorkerReport
+	(*WorkerStats)(nil),            // 10: hearth.cluster.v1.WorkerStats
+	(*StatsPause)(nil),             // 11: hearth.cluster.v1.StatsPause
+	(*ProcessStats)(nil),           // 12: hearth.cluster.v1.ProcessStats
+	(*Used)(nil),                   // 13: hearth.cluster.v1.Used
+	(*WorkerLeave)(nil),            // 14: hearth.cluster.v1.WorkerLeave
+	(*WorkerWelcome)(nil),          // 15: hearth.cluster.v1.WorkerWelcome
+	(*ReportAck)(nil),              // 16: hearth.cluster.v1.ReportAck
+	(*LaunchRequest)(nil),          // 17: hearth.cluster.v1.LaunchRequest
+	(*LaunchSpec)(nil),             // 18: hearth.cluster.v1.LaunchSpec
+	(*Gang)(nil),                   // 19: hearth.cluster.v1.Gang
+	(*LaunchRequests)(nil),         // 20: hearth.cluster.v1.LaunchRequests
+	(*KillRequest)(nil),            // 21: hearth.cluster.v1.KillRequest
+	(*PurgeRequest)(nil),           // 22: hearth.cluster.v1.PurgeRequest
+	(*AppEndedNotice)(nil),         // 23: hearth.cluster.v1.AppEndedNotice
+	(*Reregister)(nil),             // 24: hearth.cluster.v1.Reregister
+	(*LeaveAck)(nil),               // 25: hearth.cluster.v1.LeaveAck
+	(*WorkerRestart)(nil),          // 26: hearth.cluster.v1.WorkerRestart
+	(*WorkerStopping)(nil),         // 27: hearth.cluster.v1.WorkerStopping
+	(*RestartAck)(nil),             // 28: hearth.cluster.v1.RestartAck
+	(*DrainAck)(nil),               // 29: hearth.cluster.v1.DrainAck
+	nil,                            // 30: hearth.cluster.v1.Offer.ResourcesEntry
+	nil,                            // 31: hearth.cluster.v1.Offer.LabelsEntry
+	nil,                            // 32: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	nil,                            // 33: hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	(*Heartbeat)(nil),              // 34: hearth.cluster.v1.Heartbeat
+	(*DrainTerms)(nil),             // 35: hearth.cluster.v1.DrainTerms
+	(*ClusterIdentity)(nil),        // 36: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),            // 37: hearth.cluster.v1.ExecutorRef
+	(*ProcessSpec)(nil),            // 38: hearth.cluster.v1.ProcessSpec
+	(*SparkSpec)(nil),              // 39: hearth.cluster.v1.SparkSpec
+	(*Addresses)(nil),              // 40: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                  // 41: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),             // 42: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),               // 43: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_worker_proto_depIdxs = []int32{
-	5,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
-	32, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
-	7,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
-	12, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
-	24, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
-	25, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
-	33, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
-	8,  // 7: hearth.cluster.v1.WorkerUp.stats:type_name -> hearth.cluster.v1.WorkerStats
-	13, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
-	32, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
-	14, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
-	15, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
-	19, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
-	21, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
-	22, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
-	23, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
-	26, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
-	27, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
-	18, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
-	20, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
-	9,  // 20: hearth.cluster.v1.WorkerDown.stats_pause:type_name -> hearth.cluster.v1.StatsPause
-	34, // 21: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	28, // 22: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
-	29, // 23: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
-	34, // 24: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	4,  // 25: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
-	6,  // 26: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
-	35, // 27: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	6,  // 28: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
-	11, // 29: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
-	10, // 30: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
-	35, // 31: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	11, // 32: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
-	3,  // 33: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 34: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
-	35, // 35: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	16, // 36: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
-	30, // 37: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	36, // 38: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	17, // 39: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
-	37, // 40: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	3,  // 41: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
-	15, // 42: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
-	3,  // 43: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
-	35, // 44: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	3,  // 45: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
-	31, // 46: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	3,  // 47: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 48: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
-	38, // 49: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	38, // 50: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	1,  // 51: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
-	39, // 52: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
-	40, // 53: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	2,  // 54: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
-	0,  // 55: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
-	41, // 56: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	54, // [54:57] is the sub-list for method output_type
-	51, // [51:54] is the sub-list for method input_type
+	7,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
+	34, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
+	9,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
+	14, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
+	26, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
+	27, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
+	35, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
+	10, // 7: hearth.cluster.v1.WorkerUp.stats:type_name -> hearth.cluster.v1.WorkerStats
+	15, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
+	34, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
+	16, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
+	17, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
+	21, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
+	23, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
+	24, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
+	25, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
+	28, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
+	29, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
+	20, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
+	22, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
+	11, // 20: hearth.cluster.v1.WorkerDown.stats_pause:type_name -> hearth.cluster.v1.StatsPause
+	36, // 21: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	30, // 22: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
+	31, // 23: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
+	36, // 24: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	6,  // 25: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
+	8,  // 26: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
+	37, // 27: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	8,  // 28: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
+	13, // 29: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
+	12, // 30: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
+	37, // 31: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	13, // 32: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
+	5,  // 33: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
+	5,  // 34: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
+	37, // 35: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	18, // 36: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
+	32, // 37: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	38, // 38: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	19, // 39: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
+	39, // 40: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	5,  // 41: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
+	17, // 42: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
+	5,  // 43: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
+	37, // 44: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	5,  // 45: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
+	33, // 46: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	5,  // 47: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
+	5,  // 48: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
+	40, // 49: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	40, // 50: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	3,  // 51: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
+	41, // 52: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
+	42, // 53: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	0,  // 54: hearth.cluster.v1.Worker.CheckDirectory:input_type -> hearth.cluster.v1.CheckDirectoryRequest
+	4,  // 55: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
+	2,  // 56: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
+	43, // 57: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	1,  // 58: hearth.cluster.v1.Worker.CheckDirectory:output_type -> hearth.cluster.v1.CheckDirectoryResponse
+	55, // [55:59] is the sub-list for method output_type
+	51, // [51:55] is the sub-list for method input_type
 	51, // [51:51] is the sub-list for extension type_name
 	51, // [51:51] is the sub-list for extension extendee
 	0,  // [0:51] is the sub-list for field type_name
@@ -2766,7 +2882,7 @@ func file_cluster_v1_worker_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_worker_proto_msgTypes[1].OneofWrappers = []any{
+	file_cluster_v1_worker_proto_msgTypes[3].OneofWrappers = []any{
 		(*WorkerUp_Hello)(nil),
 		(*WorkerUp_Heartbeat)(nil),
 		(*WorkerUp_Report)(nil),
@@ -2776,7 +2892,7 @@ func file_cluster_v1_worker_proto_init() {
 		(*WorkerUp_Drain)(nil),
 		(*WorkerUp_Stats)(nil),
 	}
-	file_cluster_v1_worker_proto_msgTypes[2].OneofWrappers = []any{
+	file_cluster_v1_worker_proto_msgTypes[4].OneofWrappers = []any{
 		(*WorkerDown_Welcome)(nil),
 		(*WorkerDown_HeartbeatAck)(nil),
 		(*WorkerDown_ReportAck)(nil),
@@ -2797,7 +2913,7 @@ func file_cluster_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_worker_proto_rawDesc), len(file_cluster_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -119,8 +119,9 @@ var WorkerSessions_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Worker_Identify_FullMethodName = "/hearth.cluster.v1.Worker/Identify"
-	Worker_ReadLog_FullMethodName  = "/hearth.cluster.v1.Worker/ReadLog"
+	Worker_Identify_FullMethodName       = "/hearth.cluster.v1.Worker/Identify"
+	Worker_ReadLog_FullMethodName        = "/hearth.cluster.v1.Worker/ReadLog"
+	Worker_CheckDirectory_FullMethodName = "/hearth.cluster.v1.Worker/CheckDirectory"
 )
 
 // WorkerClient is the client API for Worker service.
@@ -130,6 +131,8 @@ type WorkerClient interface {
 	// Lets the leader check which worker process is listening at an address.
 	Identify(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*WorkerIdentity, error)
 	ReadLog(ctx context.Context, in *LogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogChunk], error)
+	// Asks whether a user's processes could start in a directory.
+	CheckDirectory(ctx context.Context, in *CheckDirectoryRequest, opts ...grpc.CallOption) (*CheckDirectoryResponse, error)
 }
 
 type workerClient struct {
@@ -169,6 +172,16 @@ func (c *workerClient) ReadLog(ctx context.Context, in *LogRequest, opts ...grpc
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Worker_ReadLogClient = grpc.ServerStreamingClient[LogChunk]
 
+func (c *workerClient) CheckDirectory(ctx context.Context, in *CheckDirectoryRequest, opts ...grpc.CallOption) (*CheckDirectoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckDirectoryResponse)
+	err := c.cc.Invoke(ctx, Worker_CheckDirectory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WorkerServer is the server API for Worker service.
 // All implementations must embed UnimplementedWorkerServer
 // for forward compatibility.
@@ -176,6 +189,8 @@ type WorkerServer interface {
 	// Lets the leader check which worker process is listening at an address.
 	Identify(context.Context, *Empty) (*WorkerIdentity, error)
 	ReadLog(*LogRequest, grpc.ServerStreamingServer[LogChunk]) error
+	// Asks whether a user's processes could start in a directory.
+	CheckDirectory(context.Context, *CheckDirectoryRequest) (*CheckDirectoryResponse, error)
 	mustEmbedUnimplementedWorkerServer()
 }
 
@@ -191,6 +206,9 @@ func (UnimplementedWorkerServer) Identify(context.Context, *Empty) (*WorkerIdent
 }
 func (UnimplementedWorkerServer) ReadLog(*LogRequest, grpc.ServerStreamingServer[LogChunk]) error {
 	return status.Error(codes.Unimplemented, "method ReadLog not implemented")
+}
+func (UnimplementedWorkerServer) CheckDirectory(context.Context, *CheckDirectoryRequest) (*CheckDirectoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckDirectory not implemented")
 }
 func (UnimplementedWorkerServer) mustEmbedUnimplementedWorkerServer() {}
 func (UnimplementedWorkerServer) testEmbeddedByValue()                {}
@@ -242,6 +260,24 @@ func _Worker_ReadLog_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Worker_ReadLogServer = grpc.ServerStreamingServer[LogChunk]
 
+func _Worker_CheckDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckDirectoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WorkerServer).CheckDirectory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Worker_CheckDirectory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WorkerServer).CheckDirectory(ctx, req.(*CheckDirectoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Worker_ServiceDesc is the grpc.ServiceDesc for Worker service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -252,6 +288,10 @@ var Worker_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Identify",
 			Handler:    _Worker_Identify_Handler,
+		},
+		{
+			MethodName: "CheckDirectory",
+			Handler:    _Worker_CheckDirectory_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

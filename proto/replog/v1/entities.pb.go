@@ -110,6 +110,7 @@ type Settings struct {
 	SparkOverhead         string                 `protobuf:"bytes,25,opt,name=spark_overhead,json=sparkOverhead,proto3" json:"spark_overhead,omitempty"`
 	SparkDefaults         []*Label               `protobuf:"bytes,26,rep,name=spark_defaults,json=sparkDefaults,proto3" json:"spark_defaults,omitempty"` // sorted by name
 	Identities            []*Identity            `protobuf:"bytes,27,rep,name=identities,proto3" json:"identities,omitempty"`                            // sorted by user
+	TimeZone              string                 `protobuf:"bytes,43,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`                // feature level 2
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -310,6 +311,13 @@ func (x *Settings) GetIdentities() []*Identity {
 		return x.Identities
 	}
 	return nil
+}
+
+func (x *Settings) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
 }
 
 // model.Identity documents the fields.
@@ -6421,7 +6429,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\x97\b\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xb4\b\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -6451,7 +6459,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0espark_defaults\x18\x1a \x03(\v2\x17.hearth.replog.v1.LabelR\rsparkDefaults\x12:\n" +
 	"\n" +
 	"identities\x18\x1b \x03(\v2\x1a.hearth.replog.v1.IdentityR\n" +
-	"identities\"\xc6\x01\n" +
+	"identities\x12\x1b\n" +
+	"\ttime_zone\x18+ \x01(\tR\btimeZone\"\xc6\x01\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x18\n" +

@@ -33,6 +33,7 @@ type SettingsView struct {
 	PreemptAfterMs        int64                  `json:"preempt_after_ms"`
 	PreemptGraceMs        int64                  `json:"preempt_grace_ms"`
 	SparkOverhead         string                 `json:"spark_memory_overhead"`
+	TimeZone              string                 `json:"time_zone"`
 	UserCores             int                    `json:"user_cores"`
 	UserMemoryMiB         int64                  `json:"user_memory_mib"`
 	UserWaiting           int                    `json:"user_waiting"`
@@ -85,6 +86,7 @@ func settingsOf(v model.Settings) SettingsView {
 		PreemptAfterMs:        v.PreemptAfterMs,
 		PreemptGraceMs:        v.PreemptGraceMs,
 		SparkOverhead:         v.Get(model.SettingSparkOverhead),
+		TimeZone:              v.TimeZone,
 		UserCores:             v.UserCores,
 		UserMemoryMiB:         v.UserMemoryMiB,
 		UserWaiting:           v.UserWaiting,
@@ -213,6 +215,9 @@ configure queues, use "hearth queue set".
                            its tasks, but at most 10m
   spark_memory_overhead    allocate Spark's memory overhead besides its heap: on,
                            off, or auto (on with policy=fair)
+  time_zone                time zone of new jobs and schedules that choose none,
+                           such as Europe/Berlin; if empty, a job has the zone
+                           of its worker, and a schedule has UTC
   spread_out_apps          spread executors (true) or pack them (false)
   worker_selection_policy  CORES_FREE_DESC, CORES_FREE_ASC, MEMORY_FREE_DESC,
                            MEMORY_FREE_ASC or WORKER_ID
@@ -251,7 +256,7 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 		Long:  settingsHelp,
 		Example: "  hearth settings set spread_out_apps=false default_cores=8\n" +
 			"  hearth settings set policy=fair user_cores=16 user.alice.max_cores=64\n" +
-			"  hearth settings set spark.executor.memory=4g spark.sql.session.timeZone=UTC\n" +
+			"  hearth settings set time_zone=UTC spark.executor.memory=4g\n" +
 			"  hearth settings set --properties-file lake.conf",
 	}
 	file := set.Flags().String("properties-file", "", "read settings from a `FILE` like spark-defaults.conf; "+

@@ -1,0 +1,112 @@
+package timezone
+
+import (
+	"archive/zip"
+	_ "embed" // for go:embed
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// UTC is the name of that zone.
+const UTC = "UTC"
+
+//go:embed zoneinfo.zip
+var zipped string
+
+//nolint:gochecknoglobals // caches of the embedded and of the host's database
+var (
+	database = sync.OnceValue(func() *zip.Reader {
+		r, _ := zip.NewReader(strings.NewReader(zipped), int64(len(zipped))) // every test reads it
+		return r
+	})
+	// spellings maps each name in lower case to the name.
+	spellings = sync.OnceValue(func() map[string]string {
+		names := map[string]string{}
+		for _, f := range database().File {
+			names[strings.ToLower(f.Name)] = f.Name
+		}
+		return names
+	})
+	loaded sync.Map // name to *time.Location
+)
+
+// areaAndCity is the form of a zone that IANA may have added since this binary was built.
+var areaAndCity = regexp.MustCompile(`^[A-Z][a-z]+(/[A-Z][\w-]+)+$`)
+
+// Parse returns the IANA spelling of a name in any case: Europe/Berlin for europe/berlin. It keeps an alias such as
+// US/Eastern. The error for an unknown name suggests a fix.
+func Parse(name string) (string, error) {
+	if spelled, ok := spellings()[strings.ToLower(name)]; ok {
+		return spelled, nil
+	}
+	if areaAndCity.MatchString(name) {
+		if _, err := time.LoadLocation(name); err == nil {
+			return name, nil
+		}
+	}
+	return "", fmt.Errorf("unknown time zone %.64q; give an IANA name, such as %s", name, example(name))
+}
+
+// example returns the zone of the city in a wrong name, if there is one.
+func example(wrong string) string {
+	city := strings.ReplaceAll(path.Base(wrong), " ", "_")
+	for _, name := range Names() {
+		if strings.EqualFold(path.Base(name), city) {
+			return name
+		}
+	}
+	return "Europe/Berlin or UTC"
+}
+
+// Names returns the sorted names of the embedded zones.
+func Names() []string { return slices.Sorted(maps.Values(spellings())) }
+
+// Rules returns the embedded TZif file of a zone. name is a result of Parse.
+func Rules(name string) ([]byte, error) { return fs.ReadFile(database(), name) }
+
+// Load returns the zone with a name that Parse accepts. It prefers the host's rules, which may be newer.
+func Load(name string) (*time.Location, error) {
+	name, err := Parse(name)
+	if err != nil {
+		return nil, err
+	}
+	cached, _ := loaded.Load(name)
+	if location, ok := cached.(*time.Location); ok {
+		return location, nil
+	}
+	location, err := time.LoadLocation(name)
+	if err != nil {
+		rules, _ := Rules(name) // without them, the next call fails
+		location, err = time.LoadLocationFromTZData(name, rules)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("time zone %s: %w", name, err)
+	}
+	loaded.Store(name, location)
+	return location, nil
+}
+
+// Same reports whether two zones show the same time throughout the year after now, as UTC and Etc/UTC do. Unknown
+// zones are the same only if their names are.
+func Same(a, b string, now time.Time) bool {
+	first, errFirst := Load(a)
+	second, errSecond := Load(b)
+	if a == b || errFirst != nil || errSecond != nil {
+		return a == b
+	}
+	for day := range 366 {
+		t := now.Add(time.Duration(day) * 24 * time.Hour)
+		_, one := t.In(first).Zone()
+		if _, other := t.In(second).Zone(); one != other {
+			return false
+		}
+	}
+	return true
+}
