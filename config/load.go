@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -166,12 +167,15 @@ func readFile(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	src, err := readRegular(path, MaxFileBytes)
+	src, err := readText(path, MaxFileBytes, HCLComment)
 	if err != nil {
 		return nil, &Error{Problems: []Problem{{Source: path, Rule: err.Error()}}}
 	}
-	return src, nil
+	return []byte(src), nil
 }
+
+// HCLComment matches a comment that is certainly not inside a string.
+var HCLComment = regexp.MustCompile(`(?m)^[ \t]*(#|//).*|(#|//)[^"\n]*$`)
 
 // load applies the sources in increasing precedence.
 func (l *loader) load(src []byte, path string, env []string, flags *pflag.FlagSet) {

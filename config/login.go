@@ -93,7 +93,7 @@ func (l Logins) Read(name string) (ClientConfig, error) {
 	if err := CheckClusterName(name); err != nil {
 		return ClientConfig{}, err
 	}
-	text, err := readRegular(l.path(filepath.Join(loginPath(name), loginMastersName)), MaxFileBytes)
+	text, err := readText(l.path(filepath.Join(loginPath(name), loginMastersName)), MaxFileBytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && name == DevCluster:
 		return ClientConfig{}, choiceError("this machine has no cluster dev: start it with `hearth dev`, " +
@@ -106,7 +106,7 @@ func (l Logins) Read(name string) (ClientConfig, error) {
 	}
 	dir := l.Dir(name)
 	return ClientConfig{
-		Cluster: name, Masters: strings.Fields(string(text)),
+		Cluster: name, Masters: strings.Fields(text),
 		TLS: TLS{CAFile: filepath.Join(dir, tlsCAName)}, TokenFile: filepath.Join(dir, tokenName),
 	}, nil
 }

@@ -168,7 +168,7 @@ func SystemRootsWith(path string) (*x509.CertPool, error) {
 	if err != nil || path == "" {
 		return pool, err
 	}
-	text, err := readRegular(path, maxCAFileBytes)
+	text, err := readPEM(path)
 	if err == nil && !pool.AppendCertsFromPEM(text) {
 		err = errors.New("must hold certificates in PEM form")
 	}

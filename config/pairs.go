@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -126,7 +125,7 @@ func addResource(out model.Resources, name string, addrs []string) error {
 // readResources reads a file in the format of spark.worker.resourcesFile: a JSON array of {"id":
 // {"resourceName": "gpu"}, "addresses": ["0", "1"]}. id.componentName is ignored.
 func readResources(path string, out model.Resources) error {
-	src, err := readRegular(path, maxResourcesFile)
+	src, err := readText(path, maxResourcesFile)
 	if err != nil {
 		return fmt.Errorf("must be name=address,address or a file: %s: %w", path, err)
 	}
@@ -137,7 +136,7 @@ func readResources(path string, out model.Resources) error {
 		} `json:"id"`
 		Addresses []string `json:"addresses"`
 	}
-	dec := json.NewDecoder(bytes.NewReader(src))
+	dec := json.NewDecoder(strings.NewReader(src))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&entries); err != nil {
 		return fmt.Errorf("resources file %s: %w", path, err)

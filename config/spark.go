@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -24,7 +25,7 @@ func ReadSparkSecret(path string) (model.Secret, error) {
 
 // readSecretLine reads the file of a key. content says what the file should have, for an error.
 func readSecretLine(field, path, content string) (model.Secret, error) {
-	text, err := readRegular(path, maxSecretLineBytes)
+	text, err := readText(path, maxSecretLineBytes)
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w", field, path, err)
 	}
@@ -32,8 +33,8 @@ func readSecretLine(field, path, content string) (model.Secret, error) {
 		return "", fmt.Errorf("%s %s: mode %04o allows access by all users; run chmod 600",
 			field, path, info.Mode().Perm())
 	}
-	secret := strings.TrimSpace(string(text))
-	if secret == "" || strings.ContainsAny(secret, "\x00\r\n") || secret != strings.ToValidUTF8(secret, "") {
+	secret := strings.TrimSpace(text)
+	if secret == "" || strings.Contains(secret, "\n") {
 		return "", fmt.Errorf("%s %s: must contain %s as one line of text", field, path, content)
 	}
 	return model.Secret(secret), nil
@@ -44,15 +45,17 @@ func ReadSparkTLS(t TLS) (*tls.Config, error) {
 	if !t.Enabled() {
 		return nil, nil
 	}
-	cert, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
-	if err != nil {
+	certText, certErr := readPEM(t.CertFile)
+	keyText, keyErr := readPEM(t.KeyFile)
+	cert, err := tls.X509KeyPair(certText, keyText)
+	if err := cmp.Or(certErr, keyErr, err); err != nil {
 		return nil, fmt.Errorf("spark.tls_cert_file and spark.tls_key_file: %w", err)
 	}
 	cfg := &tls.Config{Certificates: []tls.Certificate{cert}}
 	if t.CAFile == "" {
 		return cfg, nil
 	}
-	pem, err := os.ReadFile(t.CAFile)
+	pem, err := readPEM(t.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("spark.tls_ca_file: %w", err)
 	}

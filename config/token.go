@@ -36,11 +36,11 @@ func ReadToken(path string) (model.Secret, error) {
 		return "", fmt.Errorf("client.token_file %s: mode %04o allows access by other users; "+
 			"run chmod 600 and replace the token if it may have been read", path, perm)
 	}
-	text, err := readRegular(path, model.MaxBearerBytes+2)
+	text, err := readText(path, maxSecretLineBytes)
 	if err != nil {
 		return "", fmt.Errorf("client.token_file %s: %w", path, err)
 	}
-	token, err := model.ParseBearer(strings.TrimSpace(string(text)))
+	token, err := model.ParseBearer(strings.TrimSpace(text))
 	if err != nil {
 		return "", fmt.Errorf("client.token_file %s: %w: %w", path, model.ErrInvalid, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/hearthd/hearth/gossip/keyfile"
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // maxKeyFileBytes is the size limit of a key file.
@@ -25,11 +26,11 @@ func ReadKeyFile(path string) ([][]byte, error) {
 		return nil, fmt.Errorf("read gossip keys: %s: must be readable only by its owner (mode %04o); "+
 			"run chmod 600 %s and rotate the key", path, mode.Perm(), path)
 	}
-	text, err := os.ReadFile(path)
+	text, err := usertext.ReadFile(path, maxKeyFileBytes, usertext.HashComment)
 	if err != nil {
 		return nil, fmt.Errorf("read gossip keys: %w", err)
 	}
-	keys, err := keyfile.Parse(text)
+	keys, err := keyfile.Parse([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf("read gossip keys: %s: %w", path, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
@@ -65,8 +66,12 @@ func readRequest(w http.ResponseWriter, r *http.Request, in submission, example 
 		return fmt.Errorf("%w: the request body exceeds %d bytes; put large files on shared storage",
 			model.ErrTooLarge, maxSubmitBytes)
 	}
+	var text string
 	if err == nil {
-		err = protojson.Unmarshal(body, in)
+		text, err = usertext.Decode(body)
+	}
+	if err == nil {
+		err = protojson.Unmarshal([]byte(text), in)
 	}
 	if err != nil {
 		return invalid("request body: %v; it must be a JSON object such as %s, "+

@@ -55,6 +55,8 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		text   string
 	}{
 		{"/v1/jobs", body(`{"command": "ls -l"}`), 400, "must be a JSON object such as"},
+		{"/v1/jobs", body("\ufeff{\r\n\"command\": [\"ls\"], \"cores\": 0}"), 400, "cores 0: must be at least 1"},
+		{"/v1/jobs", with("\n\"name\": \"M\xe4rz\""), 400, "line 2 is not valid UTF-8"},
 		{"/v1/jobs", with(`"core": 2`), 400, `unknown field "core"`},
 		{"/v1/jobs", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
 		{"/v1/jobs", with(`"cores": 2, "max_cores": 1`), 400, "max_cores 1: must be at least cores"},

@@ -6,12 +6,16 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 	"strings"
+	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
+
+// mark is the byte order mark. `cat a.pem b.pem` leaves that of the second file at the start of a line.
+const mark = "\ufeff"
 
 // TooLargeError reports input of more than Limit bytes.
 type TooLargeError struct{ Limit int64 }
@@ -27,13 +31,13 @@ func (e TooLargeError) Error() string {
 }
 
 // ReadFile is Read for a file or a named pipe. Its errors name the path, and match fs.ErrNotExist if that is missing.
-func ReadFile(path string, limit int64) (string, error) {
+func ReadFile(path string, limit int64, comments ...*regexp.Regexp) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	text, err := Read(f, limit)
+	text, err := Read(f, limit, comments...)
 	if _, namesPath := errors.AsType[*fs.PathError](err); err != nil && !namesPath {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
@@ -42,7 +46,7 @@ func ReadFile(path string, limit int64) (string, error) {
 
 // Read is Decode for all of r. It returns a TooLargeError as soon as it has read more than limit bytes, which are
 // counted before decoding.
-func Read(r io.Reader, limit int64) (string, error) {
+func Read(r io.Reader, limit int64, comments ...*regexp.Regexp) (string, error) {
 	data, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err != nil {
 		return "", err
@@ -50,36 +54,46 @@ func Read(r io.Reader, limit int64) (string, error) {
 	if int64(len(data)) > limit {
 		return "", TooLargeError{limit}
 	}
-	return Decode(data)
+	return Decode(data, comments...)
 }
+
+// HashComment matches a comment from "#" to the end of its line, as in a shell script or a requirements file.
+var HashComment = regexp.MustCompile(`(?m)(^|[ \t])#.*`)
 
 // Decode returns data as text. Its error names the first line that is not text, but never quotes the line, which may
 // hold a password. The caller adds the name of the file.
-func Decode(data []byte) (string, error) {
-	decoded, _, err := transform.Bytes(transform.Chain(followMark(), encoding.UTF8Validator), data)
-	text := unixLines(decoded) // after an error, the part before the invalid byte
-	// UTF-16 without a mark, and UTF-32, pass as valid text with a NUL beside each letter.
-	text, _, hasNUL := strings.Cut(text, "\x00")
-	if err == nil && !hasNUL {
-		return text, nil
+//
+// comments match the parts of a line that the caller ignores. Invalid bytes are harmless there, and become U+FFFD.
+func Decode(data []byte, comments ...*regexp.Regexp) (string, error) {
+	text := follow(data)
+	checked := text
+	if !utf8.ValidString(text) {
+		for _, comment := range comments {
+			checked = comment.ReplaceAllString(checked, "")
+		}
 	}
-	cause := "is not valid UTF-8"
-	if hasNUL {
-		cause = "has a NUL byte, which text in UTF-8 never has"
+	number := 0
+	for line := range strings.Lines(checked) {
+		number++
+		// UTF-16 without a mark, and UTF-32, can pass as valid text with a NUL beside each letter.
+		if strings.Contains(line, "\x00") {
+			return "", fmt.Errorf("line %d has a NUL byte, so it is not text in UTF-8; save the file as UTF-8", number)
+		} else if !utf8.ValidString(line) {
+			return "", fmt.Errorf("line %d is not valid UTF-8; save the file as UTF-8", number)
+		}
 	}
-	return "", fmt.Errorf("line %d %s; save the file as UTF-8", strings.Count(text, "\n")+1, cause)
+	return strings.ToValidUTF8(text, "\ufffd"), nil
 }
 
 // Lenient is Decode for a search that must not fail, or for a format in which invalid bytes can be harmless. It
 // replaces them with U+FFFD, and keeps NUL bytes.
-func Lenient(data []byte) string {
-	decoded, _, _ := transform.Bytes(transform.Chain(followMark(), unicode.UTF8.NewDecoder()), data) // neither fails
-	return unixLines(decoded)
-}
+func Lenient(data []byte) string { return strings.ToValidUTF8(follow(data), "\ufffd") }
 
 // followMark removes a byte order mark and converts UTF-16 to UTF-8. It passes all other bytes on unchecked.
 func followMark() transform.Transformer { return unicode.BOMOverride(transform.Nop) }
 
-func unixLines(text []byte) string {
-	return strings.ReplaceAll(strings.ReplaceAll(string(text), "\r\n", "\n"), "\r", "\n")
+func follow(data []byte) string {
+	decoded, _, _ := transform.Bytes(followMark(), data) // it replaces what it cannot convert
+	text := strings.ReplaceAll(strings.ReplaceAll(string(decoded), "\r\n", "\n"), "\r", "\n")
+	return strings.ReplaceAll(text, "\n"+mark, "\n")
 }

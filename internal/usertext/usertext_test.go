@@ -2,11 +2,14 @@ package usertext
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 )
 
 func TestDecode_GivesTheSameTextForEveryWayToSaveIt(t *testing.T) {
@@ -15,6 +18,7 @@ func TestDecode_GivesTheSameTextForEveryWayToSaveIt(t *testing.T) {
 		"Notepad":    "\xef\xbb\xbfa\r\nü\r\n",
 		"PowerShell": "\xff\xfea\x00\r\x00\n\x00\xfc\x00\r\x00\n\x00",
 		"big endian": "\xfe\xff\x00a\x00\n\x00\xfc\x00\n",
+		"two files":  "\xef\xbb\xbfa\n\xef\xbb\xbfü\n",
 		"old Mac":    "a\rü\r",
 	} {
 		if got, err := Decode([]byte(data)); got != "a\nü\n" || err != nil {
@@ -22,6 +26,15 @@ func TestDecode_GivesTheSameTextForEveryWayToSaveIt(t *testing.T) {
 		}
 		if got := Lenient([]byte(data)); got != "a\nü\n" {
 			t.Errorf("%s, leniently: got %q", name, got)
+		}
+		for _, r := range []io.Reader{strings.NewReader(data), iotest.OneByteReader(strings.NewReader(data))} {
+			var got []string
+			for sc := NewScanner(r); sc.Scan(); {
+				got = append(got, sc.Text())
+			}
+			if !slices.Equal(got, []string{"a", "ü"}) {
+				t.Errorf("%s, as a stream: got %q", name, got)
+			}
 		}
 	}
 	for _, data := range []string{"", "\xef\xbb\xbf", "\xff\xfe"} {
@@ -42,6 +55,31 @@ func TestDecode_NamesTheLineThatIsNotText(t *testing.T) {
 	} {
 		if got, err := Decode([]byte(tc.data)); got != "" || err == nil || !strings.HasPrefix(err.Error(), tc.want) {
 			t.Errorf("%s: got %.20q, %v, want %s", name, got, err, tc.want)
+		}
+	}
+}
+
+func TestDecode_AllowsInvalidBytesOnlyInComments(t *testing.T) {
+	if got, err := Decode([]byte("# M\xe4rz\na # \xfc\n"), HashComment); got != "# M\ufffdrz\na # \ufffd\n" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := Decode([]byte("# M\xe4rz\na#\xfc\n"), HashComment); err == nil || !strings.HasPrefix(err.Error(), "line 2 ") {
+		t.Errorf("got %v, want an error for line 2", err)
+	}
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func TestNewScanner_DoesNotWaitForTheNextLine(t *testing.T) {
+	for _, data := range []string{"1\n", "1\r", "\xef\xbb\xbf1\n", "\xff\xfe1\x00\n\x00"} {
+		rest := readerFunc(func([]byte) (int, error) {
+			t.Errorf("%q: it has asked for more input", data)
+			return 0, io.EOF
+		})
+		if sc := NewScanner(io.MultiReader(strings.NewReader(data), rest)); !sc.Scan() || sc.Text() != "1" {
+			t.Errorf("%q: got %q, %v", data, sc.Text(), sc.Err())
 		}
 	}
 }

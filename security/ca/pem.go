@@ -13,6 +13,7 @@ import (
 	"os"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 const (
@@ -63,7 +64,7 @@ func read(path string) ([]byte, fs.FileMode, error) {
 	if err != nil {
 		return nil, 0, fmt.Errorf("read: %w", err)
 	}
-	return text, info.Mode().Perm(), nil
+	return []byte(usertext.Lenient(text)), info.Mode().Perm(), nil
 }
 
 // readCerts parses a PEM file that must hold at least one certificate.

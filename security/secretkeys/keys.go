@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -64,14 +65,13 @@ func read(path string) (string, error) {
 	case info.Mode().Perm()&0o007 != 0:
 		return "", fmt.Errorf("%s: mode %04o allows access by all users; run chmod 600", path, info.Mode().Perm())
 	}
-	text, err := os.ReadFile(path)
-	return string(text), err
+	return usertext.ReadFile(path, maxFileBytes)
 }
 
 func parse(path, text string) (*Set, error) {
 	set := &Set{keys: map[string]cipher.AEAD{}}
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
-		key, err := base64.StdEncoding.DecodeString(line)
+		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
 		if err != nil || len(key) != keyBytes {
 			return nil, fmt.Errorf("%s, line %d: must be %d bytes in base64, "+
 				"as `hearth operator secrets keygen` writes", path, i+1, keyBytes)

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // RevokedFile is an optional file next to ca_file that holds PEM-encoded CRLs (RFC 5280, section
@@ -81,5 +83,5 @@ func (s *Source) Trust() (ca, lists []byte, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	return s.Authorities(), lists, err
+	return s.Authorities(), []byte(usertext.Lenient(lists)), err
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // stamp holds the modification time and size of each TLS file, to detect changes.
@@ -148,7 +150,7 @@ func readPair(certPath, keyPath string, now time.Time) (*tls.Certificate, error)
 	return &pair, nil
 }
 
-// readFile reads a size-limited file. field is the configuration key to name in errors.
+// readFile reads a size-limited PEM file. field is the configuration key to name in errors.
 func readFile(field, path string) ([]byte, error) {
 	if path == "" {
 		return nil, fmt.Errorf("%s: must be set: ca_file, cert_file and key_file are required together", field)
@@ -164,5 +166,5 @@ func readFile(field, path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: must be a readable file: %w", field, err)
 	}
-	return text, nil
+	return []byte(usertext.Lenient(text)), nil // a file may have anything between its PEM blocks
 }

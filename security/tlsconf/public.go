@@ -1,6 +1,7 @@
 package tlsconf
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -34,8 +35,10 @@ func LoadPublic(certFile, keyFile string, log hclog.Logger) (*PublicCert, error)
 
 func (p *PublicCert) load() error {
 	p.stamp = stampOf(p.files)
-	cert, err := tls.LoadX509KeyPair(p.files.CertFile, p.files.KeyFile)
-	if err != nil {
+	certText, certErr := readFile("cert_file", p.files.CertFile)
+	keyText, keyErr := readFile("key_file", p.files.KeyFile)
+	cert, err := tls.X509KeyPair(certText, keyText)
+	if err := cmp.Or(certErr, keyErr, err); err != nil {
 		return fmt.Errorf("http.cert_file %s and http.key_file %s: "+
 			"must be a certificate and its private key in PEM form: %w", p.files.CertFile, p.files.KeyFile, err)
 	}

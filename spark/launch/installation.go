@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/hang"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -158,6 +159,9 @@ func (in *Installation) source(ctx context.Context, configure func(*exec.Cmd)) e
 	if _, err := os.Stat(script); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	if err := checkScript(script); err != nil {
+		return err
+	}
 	ctx, cancel := hang.WithTimeout(ctx, sourceTimeout, hang.CPUBusy)
 	defer cancel()
 	// Spark ignores the script's status, which is only that of its last command. A syntax error or
@@ -176,9 +180,43 @@ func (in *Installation) source(ctx context.Context, configure func(*exec.Cmd)) e
 	case len(out) == 0:
 		return fmt.Errorf("%s calls exit; it must only set variables", script)
 	}
+	before := in.Env
 	in.Env = ParseEnv(strings.Split(string(out), "\x00"))
+	for name, value := range in.Env {
+		if strings.HasSuffix(value, "\r") && value != before[name] {
+			return fmt.Errorf("%s sets %s to a value that ends in a carriage return; "+
+				"save the files that it reads with LF line ends, as dos2unix does", script, name)
+		}
+	}
 	for _, name := range []string{"_", "PWD", "OLDPWD", "SHLVL"} {
 		delete(in.Env, name)
+	}
+	return nil
+}
+
+// checkScript refuses a script that bash would misread without failing. Spark's own scripts source the file too, so
+// converting it here would mend only a part.
+func checkScript(path string) error {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxConfBytes {
+		return nil //nolint:nilerr // bash reports it
+	}
+	data, _ := os.ReadFile(path) // likewise
+	for i, line := range strings.Split(string(data), "\n") {
+		// A mark before "#!" only makes bash complain about that line.
+		code := usertext.HashComment.ReplaceAllString(strings.Replace(line, "\ufeff#!", "#!", 1), "")
+		problem := ""
+		switch {
+		case strings.Contains(line, "\x00"):
+			problem = "is in UTF-16, which bash cannot read"
+		case strings.HasPrefix(code, "\ufeff"):
+			problem = "starts with a byte order mark, which bash takes for a part of the command"
+		case strings.HasSuffix(code, "\r") && strings.TrimSpace(code) != "":
+			problem = "ends in a carriage return (CRLF), which bash takes for a part of the value"
+		default:
+			continue
+		}
+		return fmt.Errorf("%s: line %d %s; save the file as plain UTF-8 with LF line ends, as dos2unix does",
+			path, i+1, problem)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
@@ -62,8 +63,7 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if home := j.env["JAVA_HOME"]; home != "" {
 		java = filepath.Join(home, "bin", "java")
 	}
-	split := func(data []byte) ([]string, error) { return sparkconf.SplitOptions(string(data)) }
-	siteOptions, err := readConf(paths, env, "java-opts", split)
+	siteOptions, err := readConf(paths, env, "java-opts", parseJavaOptions)
 	if err != nil {
 		return nil, err
 	}
@@ -160,6 +160,14 @@ func (in *Installation) executorProcessorLimit(options []string, paths Paths) st
 // buffer uploads on disk, also ignores java.io.tmpdir.
 func tempOptions(dir string) []string {
 	return []string{"-Djava.io.tmpdir=" + dir, "-Dhadoop.tmp.dir=" + dir}
+}
+
+func parseJavaOptions(data []byte) ([]string, error) {
+	text, err := usertext.Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	return sparkconf.SplitOptions(text)
 }
 
 // readConf parses a file in env's configuration directory. A file that is missing, or that the process

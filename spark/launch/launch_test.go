@@ -45,7 +45,7 @@ func diff(t *testing.T, what string, got, want any) {
 func TestLoad_SourcesEnvScript(t *testing.T) {
 	home := newHome(t, map[string]string{
 		coreJar: "", "jars/spark-core_2.12-3.5.10-tests.jar": "",
-		"conf/spark-env.sh": "echo noise\nJAVA_HOME=$SPARK_HOME/jdk\nSPARK_LOCAL_DIRS='/a/, b'\nTWO=\"$ONE\n2\"\nunset ONE\nfalse\n",
+		"conf/spark-env.sh": "\ufeff#!/bin/bash\n# M\xe4rz\r\necho noise\nJAVA_HOME=$SPARK_HOME/jdk\nSPARK_LOCAL_DIRS='/a/, b'\nTWO=\"$ONE\n2\"\nunset ONE\nfalse\n",
 	})
 	in, err := Load(t.Context(), home, []string{"ONE=1", "LC_ALL=C"}, func(*exec.Cmd) {})
 	if err != nil {
@@ -63,12 +63,16 @@ func TestLoad_SourcesEnvScript(t *testing.T) {
 
 func TestLoad_Errors(t *testing.T) {
 	for want, files := range map[string]map[string]string{
-		"spark-core_*.jar not found":   {},
-		"spark-core 3.5.10 and 4.0.5":  {coreJar: "", "jars/spark-core_2.13-4.0.5.jar": ""},
-		"java is not in PATH":          {coreJar: ""},
-		"JAVA_HOME is /nowhere, which": {coreJar: "", "conf/spark-env.sh": "JAVA_HOME=/nowhere"},
-		"syntax error":                 {coreJar: "", "conf/spark-env.sh": "if then"},
-		"calls exit":                   {coreJar: "", "conf/spark-env.sh": "exit 0"},
+		"spark-core_*.jar not found":                       {},
+		"spark-core 3.5.10 and 4.0.5":                      {coreJar: "", "jars/spark-core_2.13-4.0.5.jar": ""},
+		"java is not in PATH":                              {coreJar: ""},
+		"JAVA_HOME is /nowhere, which":                     {coreJar: "", "conf/spark-env.sh": "JAVA_HOME=/nowhere"},
+		"syntax error":                                     {coreJar: "", "conf/spark-env.sh": "if then"},
+		"calls exit":                                       {coreJar: "", "conf/spark-env.sh": "exit 0"},
+		"line 2 ends in a carriage return":                 {coreJar: "", "conf/spark-env.sh": "# Hadoop\r\nHADOOP_CONF_DIR=/etc/hadoop/conf\r\n"},
+		"line 1 starts with a byte order mark":             {coreJar: "", "conf/spark-env.sh": "\ufeffA=b\n"},
+		"line 1 is in UTF-16":                              {coreJar: "", "conf/spark-env.sh": "\xff\xfeA\x00=\x00"},
+		"sets A to a value that ends in a carriage return": {coreJar: "", "conf/spark-env.sh": ". conf/more", "conf/more": "A=b\r\n"},
 	} {
 		home := newHome(t, files)
 		_, err := Load(t.Context(), home, nil, func(*exec.Cmd) {})

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -37,7 +38,11 @@ func (s *scalar) UnmarshalJSON(data []byte) error {
 // model.ErrInvalid.
 func parseCreate(body []byte) (req submit.Request, unknown []string, err error) {
 	var raw map[string]json.RawMessage
-	if err := json.Unmarshal(body, &raw); err != nil {
+	text, err := usertext.Decode(body)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &raw)
+	}
+	if err != nil {
 		return req, nil, fmt.Errorf("%w: the request body must be a JSON object: %w", model.ErrInvalid, err)
 	}
 	var action, version, message string

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
@@ -56,7 +56,7 @@ func scanScript(env launch.Env) error {
 	if err != nil {
 		return err
 	}
-	words, err := sparkconf.SplitOptions(regexp.MustCompile(`(?m)(^|\s)#.*`).ReplaceAllString(string(script), ""))
+	words, err := sparkconf.SplitOptions(usertext.HashComment.ReplaceAllString(usertext.Lenient(script), ""))
 	for _, word := range words {
 		name, value, ok := strings.Cut(strings.TrimSpace(word), "=")
 		name = strings.TrimSuffix(name, "+")

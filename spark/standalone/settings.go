@@ -54,7 +54,7 @@ func Read(role Role, env map[string]string, open func(path string) (*os.File, er
 	if err != nil {
 		s.errs = append(s.errs, err)
 	} else if props, err := sparkconf.Parse(data); err != nil {
-		s.errs = append(s.errs, fmt.Errorf("%s is %w", sparkconf.DefaultsFile, err))
+		s.errs = append(s.errs, fmt.Errorf("%s: %w", sparkconf.DefaultsFile, err))
 	} else {
 		maps.Copy(s.values, props)
 		maps.DeleteFunc(s.values, func(name, _ string) bool { return !strings.HasPrefix(name, "spark.") })

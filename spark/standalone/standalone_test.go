@@ -93,7 +93,7 @@ func TestWarn_UnreadableSettings(t *testing.T) {
 		"SPARK_CONF_DIR": confDir(t, map[string]string{"spark-defaults.conf": `spark.a hunter2\uXYZ`}), string(Worker): `"hunter2`,
 	}, os.Open)
 	log := wantWarnings(t, "", func(log hclog.Logger) { s.Warn(log, nil) })
-	if !strings.Contains(log, "spark-defaults.conf is not") || !strings.Contains(log, "SPARK_WORKER_OPTS: a quote") {
+	if !strings.Contains(log, "spark-defaults.conf: not") || !strings.Contains(log, "SPARK_WORKER_OPTS: a quote") {
 		t.Errorf("the log does not name both sources:\n%s", log)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/internal/statefile"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/secretkeys"
@@ -107,7 +108,7 @@ func Open(dir string) (*Cluster, error) {
 	c := &Cluster{dir: dir}
 	data, err := os.ReadFile(c.path(clusterFile))
 	if err == nil {
-		err = json.Unmarshal(data, c)
+		err = json.Unmarshal([]byte(usertext.Lenient(data)), c)
 	}
 	if err == nil && len(c.Masters) == 0 {
 		err = errors.New(clusterFile + " lists no masters")
@@ -245,7 +246,7 @@ func readCredential(path string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) && filepath.Base(path) == tlsconf.RevokedFile {
 		return "", nil
 	}
-	return string(data), err
+	return usertext.Lenient(data), err
 }
 
 // Login returns the operator's login, without a token. Neither the directory nor a bundle has one, because masters

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/internal/statefile"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -32,8 +34,8 @@ func ReadBundle(path string, stdin io.Reader) (*bundle.Bundle, error) {
 		stdin = f
 	}
 	var b bundle.Bundle
-	data, err := io.ReadAll(io.LimitReader(stdin, maxBundleBytes))
-	if err = errors.Join(err, statefile.Unmarshal(data, &b)); err != nil {
+	text, err := usertext.Read(stdin, maxBundleBytes)
+	if err = cmp.Or(err, statefile.Unmarshal([]byte(text), &b)); err != nil {
 		return nil, fmt.Errorf("%w: %s is not a bundle of this version (%w): "+
 			"copy HOST.bundle from the directory of hearth cluster init",
 			model.ErrInvalid, path, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/statefile"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
@@ -129,13 +130,13 @@ func overrideFile(role tlsconf.Role) string { return string(role) + ".override.h
 // planSettings plans and loads a daemon's configuration file, from the template's text and the override file.
 func (in *installer) planSettings(role tlsconf.Role, text string) error {
 	name, path := string(role)+".hcl", in.Layout.path(overrideFile(role))
-	extra, err := os.ReadFile(path)
+	extra, err := usertext.ReadFile(path, config.MaxFileBytes, config.HCLComment)
 	if errors.Is(err, fs.ErrNotExist) {
 		return in.load(role, in.planFile(role, name, text))
 	} else if err != nil {
 		return err
 	}
-	text, err = overlay(text, path, extra)
+	text, err = overlay(text, path, []byte(extra))
 	if err != nil {
 		return err
 	}

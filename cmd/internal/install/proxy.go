@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/spark/launch"
 )
 
@@ -22,7 +23,7 @@ func (in *installer) findProxy() config.Proxy {
 		proxy = new(config.Proxy)
 		text, _ := os.ReadFile(in.Layout.environmentFile) // it is optional
 		host := launch.Env{}
-		for _, m := range environmentLine.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range environmentLine.FindAllStringSubmatch(usertext.Lenient(text), -1) {
 			host[m[1]] = m[2]
 		}
 		readProxy(proxy, host)

@@ -4,10 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -51,13 +52,12 @@ func (f File) Write(path string) error {
 
 // Read parses the file at path, which may be a pipe. Errors never quote its content.
 func Read(path string) (File, error) {
-	in, err := os.Open(path)
+	text, err := usertext.ReadFile(path, MaxBytes)
 	if err != nil {
 		return File{}, fmt.Errorf("read login file: %w", err)
 	}
-	defer func() { _ = in.Close() }()
 	var e encoded
-	err = json.NewDecoder(io.LimitReader(in, MaxBytes)).Decode(&e)
+	err = json.NewDecoder(strings.NewReader(text)).Decode(&e)
 	if e.Version > version {
 		return File{}, fmt.Errorf("login file %s has format %d: upgrade hearth", path, e.Version)
 	}

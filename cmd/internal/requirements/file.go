@@ -1,10 +1,8 @@
 package requirements
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -15,9 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
-	"unicode/utf16"
-	"unicode/utf8"
 
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -167,10 +164,12 @@ func readText(ctx context.Context, location string) (string, error) {
 		location = u.Path
 	} else if strings.Contains(location, "://") {
 		data, err := download(ctx, location)
-		return decodeText(data), err
+		if err != nil {
+			return "", err
+		}
+		return usertext.Decode(data, usertext.HashComment)
 	}
-	data, err := os.ReadFile(location)
-	return decodeText(data), err
+	return usertext.ReadFile(location, maxIncludeBytes, usertext.HashComment)
 }
 
 func download(ctx context.Context, location string) ([]byte, error) {
@@ -190,25 +189,4 @@ func download(ctx context.Context, location string) ([]byte, error) {
 		return nil, fmt.Errorf("the server responded with %s", resp.Status)
 	}
 	return io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxIncludeBytes))
-}
-
-// decodeText converts a file to UTF-8. PowerShell redirects output as UTF-16. Older encodings differ from ASCII
-// only in comments, so any of them will do.
-func decodeText(data []byte) string {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return strings.TrimPrefix(strings.ToValidUTF8(string(data), string(utf8.RuneError)), "\ufeff")
-	}
-	var units []uint16
-	for data = data[2:]; len(data) >= 2; data = data[2:] {
-		if unit := order.Uint16(data); unit != 0 { // UTF-32 has the same mark, and a zero after each unit
-			units = append(units, unit)
-		}
-	}
-	return string(utf16.Decode(units))
 }

@@ -22,6 +22,7 @@ func TestReadRequirements_IncludesAndTrims(t *testing.T) {
 		{name: "powershell.txt", text: "\xff\xfea\x00\r\x00\n\x00b\x00", want: "a\nb"},
 		{name: "big-endian.txt", text: "\xfe\xff\x00a", want: "a"},
 		{name: "latin.txt", text: "# coding: latin-1\na # caf\xe9\rb", want: "a\nb"},
+		{name: "latin-path.txt", text: "# caf\xe9\n./caf\xe9", err: "latin-path.txt: line 2 is not valid UTF-8"},
 		{name: "missing.txt", text: "./lib[x]", err: `missing.txt: "./lib[x]"`},
 		{name: "pylock.toml", text: pylock + wheel("win_amd64") + wheel("macosx_11_0_arm64") + "]", want: pylock + "]"},
 		{name: "loop.txt", text: "--requirement=loop.txt", err: "includes itself"},
@@ -34,6 +35,28 @@ func TestReadRequirements_IncludesAndTrims(t *testing.T) {
 		if got, err := readRequirements(t, path); tc.err == "" && got != tc.want || !strings.Contains(fmt.Sprint(err), cmp.Or(tc.err, "<nil>")) {
 			t.Errorf("%s: got %q, error %v; want %q, error %q", tc.name, got, err, tc.want, tc.err)
 		}
+	}
+}
+
+func TestProjectFiles_AreReadAsEditorsSaveThem(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		".python-version": "\xff\xfe3\x00.\x001\x002\x00\r\x00\n\x00",
+		"pyproject.toml":  "\xff\xfe[\x00t\x00o\x00o\x00l\x00]\x00",
+		"job.py":          "\ufeff# /// script \r\n# dependencies = []\r\n# /// \r\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := versionInUse(dir); got != "3.12" {
+		t.Errorf("got Python %q, want 3.12", got)
+	}
+	if isProject(dir) {
+		t.Error("a pyproject.toml that only configures tools counts as a project")
+	}
+	if got := inlineMetadata(filepath.Join(dir, "job.py")); got != "dependencies = []\n" {
+		t.Errorf("got the metadata %q", got)
 	}
 }
 

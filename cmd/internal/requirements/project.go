@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 const (
@@ -46,10 +48,22 @@ type pyproject struct {
 
 // readTOML leaves v alone if the file does not exist.
 func readTOML(path string, v any) error {
-	if _, err := toml.DecodeFile(path, v); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s: %w", path, err)
+	if _, err := decodeTOML(path, v); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	return nil
+}
+
+func decodeTOML(path string, v any) (toml.MetaData, error) {
+	text, err := usertext.ReadFile(path, maxIncludeBytes)
+	if err != nil {
+		return toml.MetaData{}, err
+	}
+	keys, err := toml.Decode(text, v)
+	if err != nil {
+		return keys, fmt.Errorf("%s: %w", path, err)
+	}
+	return keys, nil
 }
 
 // isProject is false for a directory whose pyproject.toml only configures tools.
@@ -58,7 +72,7 @@ func isProject(dir string) bool {
 		return true
 	}
 	path := filepath.Join(dir, projectFile)
-	keys, err := toml.DecodeFile(path, new(struct{}))
+	keys, err := decodeTOML(path, new(struct{}))
 	if err != nil {
 		return exists(path) // addProject reports the error
 	}
@@ -201,8 +215,8 @@ func (p *pyproject) checkSources(dir string) error {
 func versionInUse(dir string) string {
 	for _, name := range []string{".python-version", ".venv/pyvenv.cfg"} {
 		text, _ := os.ReadFile(filepath.Join(dir, name)) // both are optional
-		if m := minorVersion.FindSubmatch(text); m != nil {
-			return string(m[1])
+		if m := minorVersion.FindStringSubmatch(usertext.Lenient(text)); m != nil {
+			return m[1]
 		}
 	}
 	return ""

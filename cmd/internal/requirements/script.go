@@ -9,11 +9,13 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 var (
 	// scriptBlock captures the comment lines of inline metadata (PEP 723).
-	scriptBlock   = regexp.MustCompile(`(?m)^# /// script\n((?:#(?: .*)?\n)*)# ///$`)
+	scriptBlock   = regexp.MustCompile(`(?m)^# /// script[ \t]*\n((?:#(?: .*)?\n)*)# ///[ \t]*$`)
 	commentPrefix = regexp.MustCompile(`(?m)^# ?`)
 )
 
@@ -23,8 +25,8 @@ func inlineMetadata(script string) string {
 	if err != nil || !info.Mode().IsRegular() || filepath.Ext(script) != ".py" {
 		return ""
 	}
-	data, _ := os.ReadFile(script) // the upload or the job reports it
-	m := scriptBlock.FindStringSubmatch(strings.ReplaceAll(decodeText(data), "\r\n", "\n"))
+	data, _ := os.ReadFile(script)                              // the upload or the job reports it
+	m := scriptBlock.FindStringSubmatch(usertext.Lenient(data)) // a script may declare any encoding
 	if m == nil {
 		return ""
 	}

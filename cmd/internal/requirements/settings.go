@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 var (
@@ -199,7 +201,7 @@ func (r *Reader) netrcWith(location string) string {
 	parsed, err := url.Parse(location)
 	file := cmp.Or(r.getenv("NETRC"), r.getenv("HOME")+"/.netrc")
 	data, _ := os.ReadFile(file) // it is optional
-	if err != nil || !slices.Contains(strings.Fields(string(data)), parsed.Hostname()) {
+	if err != nil || !slices.Contains(strings.Fields(usertext.Lenient(data)), parsed.Hostname()) {
 		return ""
 	}
 	return file
@@ -277,7 +279,7 @@ func readINI(file string) map[string]string {
 	data, _ := os.ReadFile(file) // pip also skips a file that it cannot read
 	values := map[string]string{}
 	section, key, keyIndent := "", "", 0
-	for line := range strings.Lines(decodeText(data)) {
+	for line := range strings.Lines(usertext.Lenient(data)) {
 		text := strings.TrimSpace(line)
 		indent, entry := strings.Index(line, text), iniEntry.FindStringSubmatch(text)
 		switch {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -71,26 +72,30 @@ func (l *listSource) next() (string, error) {
 	return s, nil
 }
 
-// recordSource reads records that end with sep; the last one may lack it.
+// recordSource reads lines, or records that end with a NUL byte. The last one may lack its end.
 type recordSource struct {
 	name string
-	sep  byte
 	sc   *bufio.Scanner
 }
 
 func newRecordSource(name string, r io.Reader, sep byte) *recordSource {
-	sc := bufio.NewScanner(r)
+	sc := usertext.NewScanner(r)
+	if sep == 0 { // these records are exact
+		sc = bufio.NewScanner(r)
+		sc.Split(splitAtNUL)
+	}
 	sc.Buffer(make([]byte, 0, 4096), MaxInputBytes+1)
-	sc.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if i := bytes.IndexByte(data, sep); i >= 0 {
-			return i + 1, data[:i], nil
-		}
-		if atEOF && len(data) > 0 {
-			return len(data), data, nil
-		}
-		return 0, nil, nil
-	})
-	return &recordSource{name: name, sep: sep, sc: sc}
+	return &recordSource{name: name, sc: sc}
+}
+
+func splitAtNUL(data []byte, atEOF bool) (int, []byte, error) {
+	if i := bytes.IndexByte(data, 0); i >= 0 {
+		return i + 1, data[:i], nil
+	}
+	if atEOF && len(data) > 0 {
+		return len(data), data, nil
+	}
+	return 0, nil, nil
 }
 
 func (r *recordSource) next() (string, error) {
@@ -107,7 +112,8 @@ func (r *recordSource) next() (string, error) {
 	}
 	s := r.sc.Text()
 	if strings.IndexByte(s, 0) >= 0 {
-		return "", fmt.Errorf("read inputs from %s: %w: input contains a NUL byte", r.name, model.ErrInvalid)
+		return "", fmt.Errorf("read inputs from %s: %w: input contains a NUL byte; "+
+			"save the list as UTF-8, or add -0 if NUL bytes separate the inputs", r.name, model.ErrInvalid)
 	}
 	return s, nil
 }

@@ -68,6 +68,10 @@ func TestInputs_Sources(t *testing.T) {
 		want  [][]string
 	}{
 		"lines of standard input": {Options{}, "a\n\n b \n", [][]string{{"a"}, {""}, {" b "}}},
+		"a spreadsheet":           {Options{Colsep: ","}, "\ufeffa,b\r\nc,d\r\n", [][]string{{"a", "b"}, {"c", "d"}}},
+		"PowerShell":              {Options{}, "\xff\xfe\xfc\x00\r\x00\n\x00b\x00", [][]string{{"ü"}, {"b"}}},
+		"a file name in Latin-1":  {Options{}, "M\xe4rz\r\n", [][]string{{"M\xe4rz"}}},
+		"exact with NUL":          {Options{NullSeparated: true}, "\ufeffa\r\x00", [][]string{{"\ufeffa\r"}}},
 		"no input":                {Options{}, "", nil},
 		"separated by NUL":        {Options{NullSeparated: true}, "a\nb\x00c\x00", [][]string{{"a\nb"}, {"c"}}},
 		"a file":                  {Options{Sources: []Source{{File: file}}}, "x", [][]string{{"one"}, {"two"}}},

@@ -9,11 +9,13 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -51,6 +53,8 @@ func (r record) totalCores() int { return r.processes * r.cores }
 
 func (r record) coreMs() float64 { return float64(r.totalCores()) * float64(r.runMs) }
 
+var swfComment = regexp.MustCompile(`(?m)^[^";\n]*;.*`)
+
 // ReadTrace parses the Standard Workload Format (SWF) or the output of `hearth job list --all -o json`, without
 // its active jobs. Either may be gzipped. The error for malformed input names the line or record.
 func ReadTrace(r io.Reader) (*Trace, error) {
@@ -58,14 +62,18 @@ func ReadTrace(r io.Reader) (*Trace, error) {
 	if err != nil {
 		return nil, err
 	}
-	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
-		return readJobs(data)
+	text, err := usertext.Decode(data, swfComment)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
+	if strings.HasPrefix(strings.TrimSpace(text), "{") {
+		return readJobs([]byte(text))
 	}
 	t, n := &Trace{swf: true}, 0
-	for line := range bytes.Lines(data) {
+	for line := range strings.Lines(text) {
 		n++
-		text, _, _ := strings.Cut(string(line), ";")
-		if columns := strings.Fields(text); len(columns) > 0 {
+		line, _, _ = strings.Cut(line, ";")
+		if columns := strings.Fields(line); len(columns) > 0 {
 			if err := t.addSWF(fmt.Sprint("line ", n), columns); err != nil {
 				return nil, fmt.Errorf("line %d: %w", n, err)
 			}

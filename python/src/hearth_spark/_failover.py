@@ -1,3 +1,4 @@
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partialmethod
@@ -5,6 +6,11 @@ from pathlib import Path
 from typing import Any
 
 import grpc
+
+
+def _read_token(file: Path) -> str:
+    """A token is printable ASCII, so the rest is what an editor has added: a byte order mark, UTF-16 or a line end."""
+    return re.sub(rb"[^!-~]", b"", file.read_bytes()).decode()
 
 
 class FailoverChannel:
@@ -21,7 +27,7 @@ class FailoverChannel:
     def __init__(self, channels: list[grpc.Channel], token_file: Path | None) -> None:
         self._channels = channels
         self._token_file = token_file
-        self._token = token_file.read_text().strip() if token_file else ""
+        self._token = _read_token(token_file) if token_file else ""
         self._current = 0
 
     def _method(self, kind: str, *args: Any, **kwargs: Any) -> Callable[..., Any]:
@@ -44,7 +50,7 @@ class FailoverChannel:
         if not self._token_file:
             return []
         with suppress(OSError):  # after `hearth logout`, the last token stays valid
-            self._token = self._token_file.read_text().strip()
+            self._token = _read_token(self._token_file)
         return [("authorization", "Bearer " + self._token)]
 
     @contextmanager

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
@@ -25,8 +26,8 @@ var assignment = regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)=(\S*)`)
 func warnSparkEnv(cmd *cobra.Command, env []string, props map[string]string) {
 	path := sparkConfFile(env, "spark-env.sh")
 	script, _ := os.ReadFile(path) // it is optional
-	for _, m := range assignment.FindAllSubmatch(script, -1) {
-		if key := sparkVariables()[string(m[1])]; key != "" && props[key] == "" {
+	for _, m := range assignment.FindAllStringSubmatch(usertext.Lenient(script), -1) {
+		if key := sparkVariables()[m[1]]; key != "" && props[key] == "" {
 			warnf(cmd, "%s in %s has no effect, because the script is not run; set %s", m[1], path, key)
 		}
 	}
@@ -37,7 +38,7 @@ func unusedLocalConfig(env []string, req submit.Request) (warnings []string) {
 	script := sparkConfFile(env, "spark-env.sh")
 	text, _ := os.ReadFile(script) // it is optional
 	inScript := map[string]string{}
-	for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range assignment.FindAllStringSubmatch(usertext.Lenient(text), -1) {
 		inScript[m[1]] = strings.Trim(m[2], `"'`)
 		if strings.ContainsAny(m[2], "$`") { // only running the script would tell
 			inScript[m[1]] = "VALUE"

@@ -2,6 +2,7 @@ package job
 
 import (
 	"archive/zip"
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/submit"
@@ -47,6 +49,9 @@ func (f *sparkFlags) setProgram(
 	}
 	if path.Ext(application) == ".py" {
 		text, _ := os.ReadFile(f.python.script) // it may be a URL
+		if _, err := usertext.Decode(text); err == nil && bytes.Contains(text, []byte{0}) {
+			ps.add(fmt.Errorf("application %q is in UTF-16, which Python cannot read; save it as UTF-8", application))
+		}
 		return string(text)
 	}
 	if !isNotebook(application) {

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/gossip/keyfile"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/ca"
 )
@@ -105,19 +106,19 @@ func readKeyInput(s cmdutil.Streams, path string) (model.Secret, error) {
 		defer f.Close()
 		in = f
 	}
-	text, err := io.ReadAll(io.LimitReader(in, maxKeyInput+1))
+	text, err := usertext.Read(in, maxKeyInput, usertext.HashComment)
 	if err != nil {
-		return "", fmt.Errorf("read gossip key: %w", err)
+		return "", cmdutil.Usagef("%s: %v", path, err)
 	}
-	keys, err := keyfile.Parse(text)
+	keys, err := keyfile.Parse([]byte(text))
 	wrongCount := err == nil && len(keys) != 1
 	switch {
-	case len(text) > maxKeyInput || wrongCount:
+	case wrongCount:
 		return "", cmdutil.Usagef("%s: must contain exactly one gossip key", path)
 	case err != nil:
 		return "", cmdutil.Usagef("%s: %v", path, err)
 	}
-	return model.Secret(strings.TrimSpace(string(text))), nil
+	return model.Secret(strings.TrimSpace(text)), nil
 }
 
 func gossipKeysResult(got api.GossipKeysView, err error) (any, func(io.Writer) error, error) {

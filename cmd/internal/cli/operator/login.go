@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -24,6 +23,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
@@ -416,7 +416,9 @@ func askToken(s cmdutil.Streams) (model.Secret, error) {
 		return "", fmt.Errorf("prompt for the token: %w", err)
 	}
 	if !prompted {
-		line, _ = bufio.NewReader(io.LimitReader(s.In, model.MaxBearerBytes)).ReadString('\n')
+		lines := usertext.NewScanner(s.In)
+		lines.Scan() // without a line, the text is empty
+		line = lines.Text()
 	}
 	line = strings.TrimSpace(line)
 	if line == "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // nameFor returns the name under which to store l: that of --cluster, of the login that l renews, or of its CA. It
@@ -71,7 +72,7 @@ func (l candidate) sameCluster(old config.ClientConfig) bool {
 func nameInCA(conf config.ClientConfig) string {
 	const fallback = "default"
 	data, _ := os.ReadFile(conf.TLS.CAFile) // a client reports the error
-	block, _ := pem.Decode(data)
+	block, _ := pem.Decode([]byte(usertext.Lenient(data)))
 	if block == nil {
 		return fallback
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 )
@@ -52,7 +54,8 @@ func newSecretSet(s cmdutil.Streams) *cobra.Command {
 		Use:   "set NAME",
 		Short: "Create or replace a secret",
 		Long: `Read a value of up to 64 KiB from a prompt or standard input, and store it. A
-single line of text loses its final newline; anything else is stored unchanged.
+single line of text is stored as UTF-8, without a byte order mark or final
+newlines. Anything else, such as a keytab or a JSON file, is stored unchanged.
 Running processes keep the old value.
 
 With --group, an operator stores a secret for all members of a group. Each launch
@@ -124,12 +127,15 @@ func ofGroup(group string) string {
 	return " of group " + group
 }
 
+// maxHiddenBytes is enough to tell a value that is too long.
+const maxHiddenBytes = model.MaxSecretBytes + len("\r\n.")
+
 // askHidden reads from a prompt that does not echo, or else from standard input.
 func askHidden(ctx context.Context, s cmdutil.Streams, prompt string) (string, error) {
 	value, prompted, err := promptHidden(s, prompt)
 	if !prompted {
 		var data []byte
-		data, err = io.ReadAll(io.LimitReader(s.In, model.MaxSecretBytes+int64(len("\r\n."))))
+		data, err = io.ReadAll(io.LimitReader(s.In, int64(maxHiddenBytes)))
 		value = string(data)
 	}
 	if err != nil {
@@ -143,15 +149,30 @@ func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
 	if err != nil {
 		return "", err
 	}
-	line, rest, hasNewline := strings.Cut(value, "\n")
-	oneLineOfText := hasNewline && rest == "" && utf8.ValidString(line) && !strings.Contains(line, "\x00")
-	if oneLineOfText {
-		value = strings.TrimSuffix(line, "\r")
+	if line, ok := singleLine(value); ok && len(value) < maxHiddenBytes { // otherwise it has been cut short
+		value = line
 	}
 	if value == "" || len(value) > model.MaxSecretBytes {
 		return "", cmdutil.Usagef("the value must have 1 to %d bytes", model.MaxSecretBytes)
 	}
 	return model.Secret(value), nil
+}
+
+// singleLine returns a value that is one line of text, without what an editor has added: a byte order mark, UTF-16
+// and the final line ends.
+func singleLine(value string) (line string, ok bool) {
+	text, err := usertext.Decode([]byte(value))
+	line = strings.TrimRight(text, "\n")
+	if err != nil || strings.Contains(line, "\n") {
+		return "", false
+	}
+	if utf8.ValidString(value) {
+		return line, true
+	}
+	// A random key can start like UTF-16, but then hardly decodes to printable characters of which some are ASCII.
+	isASCII := func(r rune) bool { return r <= unicode.MaxASCII }
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }
+	return line, strings.ContainsFunc(text, isASCII) && !strings.ContainsFunc(line, isUnprintable)
 }
 
 func newSecretList(s cmdutil.Streams) *cobra.Command {

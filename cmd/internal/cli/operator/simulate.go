@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -81,12 +81,12 @@ names of "hearth settings set", and queue.NAME.OPTION for queues.`,
 
 // runScenario reads and runs a scenario. An invalid scenario is a usage error.
 func runScenario(r io.Reader, path string) (*simulate.Result, error) {
-	data, err := io.ReadAll(io.LimitReader(r, simulate.MaxBytes+1))
+	text, err := usertext.Read(r, simulate.MaxBytes)
 	if err != nil {
 		return nil, cmdutil.Usagef("read scenario %s: %w", path, err)
 	}
-	sc, err := simulate.Read(data)
-	if err != nil && !bytes.Contains(data, []byte(`"steps"`)) {
+	sc, err := simulate.Read([]byte(text))
+	if err != nil && !strings.Contains(text, `"steps"`) {
 		return nil, cmdutil.Usagef("scenario %s: %w; to replay a job list or an SWF file, add --workers", path, err)
 	}
 	if err != nil {

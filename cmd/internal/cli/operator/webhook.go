@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -55,6 +56,10 @@ that are pending go to the new URL.`,
 			text, err := askHidden(cmd.Context(), s, "URL: ")
 			if err != nil {
 				return err
+			}
+			text, err = usertext.Decode([]byte(text))
+			if err != nil {
+				return cmdutil.Usagef("standard input: %v", err)
 			}
 			url = model.Secret(strings.TrimSpace(text))
 			_, err = model.ParseWebhookURL(url)
