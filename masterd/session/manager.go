@@ -94,6 +94,7 @@ type Manager struct {
 	merges      chan struct{} // semaphore for mergeGossip
 	probes      atomic.Int64  // workers being probed
 	serfChanged atomic.Bool   // a member joined, failed or left since the last liveness check
+	registering sync.Map      // by worker ID, a channel that is closed when its Hello is done; see lockWorkerID
 
 	mu            sync.Mutex
 	workers       map[model.WorkerID]*workerState

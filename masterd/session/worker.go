@@ -85,6 +85,15 @@ func (s *workerSession) serve(ctx context.Context) error {
 	if err := s.admit(); err != nil {
 		return err
 	}
+	release, err := s.m.claimWorker(ctx, &s.hello)
+	if err != nil {
+		return err
+	}
+	release = sync.OnceFunc(release)
+	defer release()
+	if err := s.checkNotDelayed(); err != nil {
+		return err
+	}
 	if reregister, err := s.register(ctx); err != nil {
 		return err
 	} else if reregister != "" {
@@ -95,13 +104,14 @@ func (s *workerSession) serve(ctx context.Context) error {
 	defer unwatch()
 	detach := s.m.attachWorker(s.hello.Worker, s.cancel) //nolint:contextcheck // the probe outlives the session
 	defer detach()
+	release()
 	s.m.Log.Info("worker session open",
 		"worker", string(s.hello.Worker), "incarnation", s.hello.Incarnation, "inventory", len(s.hello.Inventory))
 
 	if err := s.stream.Send(wire.WorkerDown{Welcome: s.welcome()}); err != nil {
 		return err
 	}
-	err := s.runLoops(ctx, changes)
+	err = s.runLoops(ctx, changes)
 	s.m.Log.Info("worker session closed", "worker", string(s.hello.Worker), "err", err)
 	return err
 }
@@ -125,8 +135,7 @@ func (s *workerSession) runLoops(ctx context.Context, changes *watch.ExecutorWat
 	return context.Cause(ctx)
 }
 
-// admit rejects a worker that belongs to another cluster or has seen a newer term. It also rejects
-// a delayed Hello, whose inventory may omit executors launched in a later session.
+// admit rejects a worker that belongs to another cluster or has seen a newer term.
 func (s *workerSession) admit() error {
 	local, theirs := s.m.View().Cluster(), s.hello.Cluster
 	switch err := local.Accepts(theirs); {
@@ -145,6 +154,11 @@ func (s *workerSession) admit() error {
 		return fmt.Errorf("%w: worker %s has seen term %d, but this master leads term %d",
 			model.ErrNotLeader, s.hello.Worker, s.hello.HighestTerm, s.m.Term)
 	}
+	return nil
+}
+
+// checkNotDelayed rejects a delayed Hello, whose inventory may omit executors launched in a later session.
+func (s *workerSession) checkNotDelayed() error {
 	w, known := s.m.View().Worker(s.hello.Worker)
 	if known && w.Incarnation == s.hello.Incarnation && w.ReportSeq > s.hello.ReportSeq {
 		return fmt.Errorf("%w: stale Hello from worker %s predates report %d", model.ErrUnavailable, w.ID, w.ReportSeq)

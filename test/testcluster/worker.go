@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing/synctest"
 	"time"
 
@@ -102,6 +103,26 @@ func (c *Cluster) StartWorkers(n int) {
 func (c *Cluster) StartWorkerOn(host string, cfg workerd.Config) *Worker {
 	c.t.Helper()
 	cfg.DataDir = c.dataDir(host)
+	return c.startWorkerIn(host, cfg)
+}
+
+// CloneWorker starts a worker on host with a copy of w's data directory, as on a cloned machine.
+func (c *Cluster) CloneWorker(w *Worker, host string) *Worker {
+	c.t.Helper()
+	synctest.Wait() // let file writes finish
+	cfg := w.cfg
+	cfg.DataDir = c.copyDir(host, cfg.DataDir)
+	return c.startWorkerIn(host, cfg)
+}
+
+// DropWorker forgets a worker that is down, so that the final checks do not restart it.
+func (c *Cluster) DropWorker(w *Worker) {
+	c.workers = slices.DeleteFunc(c.workers, func(other *Worker) bool { return other == w })
+}
+
+// startWorkerIn is StartWorkerOn for a cfg that has a data directory.
+func (c *Cluster) startWorkerIn(host string, cfg workerd.Config) *Worker {
+	c.t.Helper()
 	cfg.Bind = c.Addr(host)
 	cfg.GRPCPort, cfg.SerfPort, cfg.HTTPPort = workerGRPC, workerSerf, workerHTTP
 	cfg.Version = "test"
