@@ -252,6 +252,7 @@ func (m *Master) wireViews() {
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
 		Connected: m.voters.Connected, Stats: m.stats, Wall: m.deps.Wall, HasUpload: m.files.Has,
+		CheckCutOff: m.access.CheckCutOff,
 	}
 	if m.cfg.SparkProxy.Open {
 		m.views.ProxyURL = m.webURL()

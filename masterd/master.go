@@ -300,6 +300,7 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("alarms", m.monitor.Run, nil)
 	g.Add("outcome log", func(ctx context.Context) error { return m.outcomes.Run(ctx, m.log) }, nil)
 	g.Add("audit", m.audit.Run, nil)
+	g.Add("access", func(ctx context.Context) error { return m.access.WatchLeader(ctx, m.leader.SinceLeaderSeen) }, nil)
 	g.Add("http", m.serveHTTP, nil)
 	g.Add("leader metrics", m.leader.CountChanges, nil)
 	g.Add("uploads", m.uploads.Run, nil)

@@ -52,6 +52,7 @@ type Policy struct {
 	SparkKey model.Secret // from spark.secret_file; may be empty
 
 	waiting atomic.Int32
+	current atomic.Bool // see WatchLeader
 	// searching limits unauthenticated Spark handshakes to one CPU core.
 	searching     chan struct{}
 	initSearching sync.Once

@@ -12,6 +12,9 @@ import (
 
 // readFiles relays one of the streams with a process's files from its worker.
 func (s *ClusterService) readFiles(ctx context.Context, who api.Reader, req api.LogRequest, send sendFunc) error {
+	if err := s.Views.CheckCutOff(who); err != nil {
+		return err
+	}
 	v := s.View()
 	j, ok := v.JobOrEvicted(req.Ref.Job)
 	if !ok || !wasPlaced(v, req.Ref) {
@@ -31,7 +34,12 @@ func (s *ClusterService) readFiles(ctx context.Context, who api.Reader, req api.
 		return err
 	}
 	s.Views.auditRead(who, "download files", string(j.ID))
-	return s.readFromWorkers(ctx, v, req, send)
+	return s.readFromWorkers(ctx, v, req, func(c api.LogChunk) error {
+		if err := s.Views.CheckCutOff(who); err != nil { // a slow reader can keep a download open for hours
+			return err
+		}
+		return send(c)
+	})
 }
 
 // mayDownload is stricter than api.Reader.Owns, because a job's files are data that neither operators nor groups with

@@ -51,7 +51,7 @@ func TestReadEventLog_OnlyForTheLaunchingWorker(t *testing.T) {
 func TestSparkHistory_NeedsReadAccess(t *testing.T) {
 	state := teststate.New(t)
 	app := state.FinishedSparkApp()
-	views := &Views{HistoryProxyURL: "https://master:8443", Audit: func(model.AuditLine) {}}
+	views := &Views{HistoryProxyURL: "https://master:8443", Audit: func(model.AuditLine) {}, CheckCutOff: func(api.Reader) error { return nil }}
 	s := &WebSource{View: state.View, Views: views}
 	for user, want := range map[string]error{teststate.Owner: nil, "bob": model.ErrRejected} {
 		_, err := s.SparkHistory(api.Reader{Principal: user, Role: model.RoleSubmitter}, app)

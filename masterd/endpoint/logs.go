@@ -69,6 +69,9 @@ func unlaunched(v *fsm.View, ref model.ExecutorRef) bool {
 func (s *ClusterService) readLog(
 	ctx context.Context, v *fsm.View, who api.Reader, req api.LogRequest, send sendFunc,
 ) error {
+	if err := s.Views.CheckCutOff(who); err != nil { // first, because "not found" would be a guess too
+		return err
+	}
 	// Once work has left the history, its owner is unknown, and only operators may read the archive.
 	if !wasPlaced(v, req.Ref) && who.Role != model.RoleOperator {
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)

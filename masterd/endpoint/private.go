@@ -22,8 +22,11 @@ func ownershipOf(v *fsm.View, id model.JobID) api.Ownership {
 }
 
 // authorizeRead admits only those with read access to a job, and audits a denial.
-// what is "logs" or "Spark UI".
+// what is "logs" or "Spark UI". The error of a master that is cut off is no denial.
 func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id model.JobID) error {
+	if err := vs.CheckCutOff(who); err != nil {
+		return err
+	}
 	err := who.Check("the "+what+" of "+string(id), ownershipOf(v, id))
 	if err != nil {
 		vs.auditDenial(who, "read "+what, string(id), err)

@@ -42,6 +42,7 @@ type Views struct {
 	Stats          *stats.Store
 	Wall           func() time.Time
 	HasUpload      func(model.Upload) bool // on this master
+	CheckCutOff    func(api.Reader) error  // see acl.Policy.CheckCutOff
 
 	listedSchedules atomic.Value // a scheduleCache, which is never modified
 	obstacles       atomic.Pointer[obstacleCache]

@@ -48,6 +48,9 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 		err = fmt.Errorf("%w. If you have a new login, call spark.stop() and connect again, "+
 			"unless the session is from hearth_spark.connect(), which uses the new token by itself", err)
 	}
+	if err == nil {
+		err = c.deps.Access.CheckCutOff(who.Reader())
+	}
 	return connect.Caller{
 		User:  who.Principal,
 		Token: token,

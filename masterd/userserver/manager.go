@@ -54,6 +54,8 @@ type Leader interface {
 // Access authenticates callers against the local replica. *acl.Policy implements it.
 type Access interface {
 	auth.Policy
+	// CheckCutOff fails while this master may have missed the revocation of who's access.
+	CheckCutOff(who api.Reader) error
 	// CatchUp waits until the local replica is as recent as the leader's.
 	CatchUp(ctx context.Context) error
 }
