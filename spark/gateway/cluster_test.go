@@ -104,7 +104,9 @@ func TestSubmitDriver_TranslatesDescription(t *testing.T) {
 		request []byte
 		want    string
 	}{
-		{submission(), "App ann 2 600 true map[gpu:1] map[spark/scala/2.13:true] [--class App file:/a.jar x] [AWS_SECRET_ACCESS_KEY=x SPARK_STAGE=test]"},
+		{submission(), "App ann 2 600 true map[gpu:1] map[spark/scala/2.13:true] [--class App file:/a.jar x] [SPARK_STAGE=test]"},
+		{submission("-Dspark.standalone.submit.filterEnvironment=false"), "[AWS_SECRET_ACCESS_KEY=x SPARK_STAGE=test]"},
+		{submission("-Dspark.yarn.appMasterEnv.REGION=eu"), "[REGION=eu SPARK_STAGE=test]"},
 		{submission("-Dspark.standalone.submit.filterEnvironment=true"), "[--class App file:/a.jar x] [SPARK_STAGE=test]"},
 		{sparktest.Content("3.5.6/RequestSubmitDriver"), "1 600 false map[] map[spark/scala/2.12:true] [--class SumApp file:"},
 		{sparktest.Content("4.3.0/RequestSubmitDriver"), "1 600 false map[] map[spark/scala/2.13:true] [--class SumApp file:"},
@@ -125,7 +127,8 @@ func TestSubmitDriver_NeedsCredentialIfRequired(t *testing.T) {
 		sparktest.RequestDriverStatus(driverID), sparktest.RequestDriverStatus("other"), sparktest.RequestKillDriver(driverID))
 	want := []string{
 		"map[driverId:" + driverID + " message:Driver successfully submitted as " + driverID +
-			" (warning: AWS_SECRET_ACCESS_KEY may hold a password; to keep it encrypted, use `hearth secret set` and --secret) success:true]",
+			" (warning: the driver does not get your shell's AWS_SECRET_ACCESS_KEY; " +
+			"pass a variable with --conf spark.yarn.appMasterEnv.NAME=VALUE, or a password with spark.executorEnv.HEARTH_SECRETS) success:true]",
 		"map[exception:exit code 3 found:true state:FAILED]",
 		"map[found:false]",
 		"map[driverId:" + driverID + " message:Kill request for " + driverID + " submitted success:true]",

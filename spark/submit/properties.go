@@ -111,30 +111,6 @@ func ExecutorEnvProperty(name string) string {
 	return sparkconf.ExecutorEnvPrefix + name
 }
 
-// filterProperty makes spark-submit 4.3 send only SPARK_ variables. That is its default.
-const filterProperty = "spark.standalone.submit.filterEnvironment"
-
-// InheritedEnv returns the part of spark-submit's own environment that the driver gets: all that was
-// sent, except for what describes the submitter's session. Releases before 4.3 ignore filterProperty
-// and send everything, so it is applied here if props sets it.
-func InheritedEnv(env, props map[string]string) map[string]string {
-	filter := strings.EqualFold(strings.TrimSpace(props[filterProperty]), "true")
-	out := maps.Clone(env)
-	maps.DeleteFunc(out, func(name, _ string) bool {
-		switch name {
-		case "SPARK_HOME", "SPARK_CONF_DIR", "PATH", "HOME", "PWD", "TMPDIR", "USER", "LOGNAME",
-			"HOSTNAME", "LANG", "LC_ALL", "LC_CTYPE":
-			return true
-		}
-		filtered := filter && !strings.HasPrefix(name, "SPARK_")
-		return strings.HasPrefix(name, "HEARTH_") || filtered
-	})
-	for key := range props { // a variable that the submitter has named overrides an inherited one
-		delete(out, variableOf(key))
-	}
-	return out
-}
-
 // checkNoCredentials rejects credentials inside arguments and JVM options, where they cannot be
 // removed reliably.
 func checkNoCredentials(argv []string, props map[string]string) error {

@@ -86,7 +86,10 @@ func (s Service) Submit(
 	ctx context.Context, token model.Secret, sender string, r Request,
 ) (id, message string, err error) {
 	sent, workers := r, s.Workers()
-	var size, lacksSecrets string
+	var size, lacksSecrets, lacksShell string
+	if sender != "" { // a REST request has only the variables that its sender has chosen
+		r, lacksShell = r.withoutShell()
+	}
 	r.Properties = maps.Clone(r.Properties)
 	RemoveCopiedDefaults(r.Properties)
 	// spark-submit always sends this list, so an empty one does not mean that the user has cleared it.
@@ -102,7 +105,8 @@ func (s Service) Submit(
 		if needsName(&spec) && r.hasDefaultName() {
 			return errNeedsName
 		}
-		requestID, err := sent.requestID(token, sender) // replicas may differ in their defaults
+		// Masters may differ in their defaults, and during an upgrade in the variables that they keep.
+		requestID, err := sent.requestID(token, sender)
 		if err != nil {
 			return err
 		}
@@ -120,7 +124,7 @@ func (s Service) Submit(
 	if size != "" {
 		message += " (" + size + ")"
 	}
-	for _, warning := range []string{otherSpark, r.Warning(), lacksSecrets} {
+	for _, warning := range []string{otherSpark, r.Warning(), lacksShell, lacksSecrets} {
 		if warning != "" {
 			message += " (warning: " + warning + ")"
 		}
