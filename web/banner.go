@@ -70,6 +70,8 @@ func effectOf(kind api.AlarmKind) string {
 		return "A host name does not resolve. Logs on that host may be unavailable."
 	case api.AlarmSharedAccount:
 		return "Some workers do not separate users: other jobs there can read your job's files and credentials."
+	case api.AlarmTimeZones:
+		return "The workers have different time zones, so a job's dates depend on where it runs."
 	case api.AlarmSecretsKey:
 		return "Jobs that use secrets may fail to start."
 	case api.AlarmLogArchive:

@@ -42,6 +42,7 @@ var (
 	gossipStatuses = []string{"alive", "leaving", "left", "failed"}
 	alarmKinds     = []api.AlarmKind{
 		api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved,
+		api.AlarmTimeZones,
 		api.AlarmSecretsKey, api.AlarmLogArchive, api.AlarmSharedAccount, api.AlarmWorkerUnhealthy, api.AlarmWebhook,
 	}
 	causes = []model.Cause{

@@ -139,6 +139,7 @@ func alarmProblems(alarms []api.AlarmView) []string {
 		api.AlarmStatesDiffer:   "the masters' states differ",
 		api.AlarmNameUnresolved: "a host name does not resolve",
 		api.AlarmSharedAccount:  "users' jobs share one Unix account",
+		api.AlarmTimeZones:      "the workers have different time zones",
 		api.AlarmSecretsKey:     "a master has a missing or wrong key for secrets",
 		api.AlarmLogArchive:     "logs are not being archived",
 		api.AlarmWebhook:        "a webhook cannot be notified",

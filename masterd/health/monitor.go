@@ -67,8 +67,10 @@ type Monitor struct {
 	CheckArchive func() error
 	// CheckWebhooks, if set, returns the texts of api.AlarmWebhook, by webhook.
 	CheckWebhooks func() map[string]string
-	Alarms        *Alarms
-	Log           hclog.Logger
+	// TimeZone, if set, returns the cluster's setting of that name, for api.AlarmTimeZones.
+	TimeZone func() string
+	Alarms   *Alarms
+	Log      hclog.Logger
 
 	TokensRequired bool
 	Workers        func(visit func(*model.Worker) bool)
@@ -149,6 +151,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		if n%workerScanTicks == 0 {
 			m.Alarms.set(api.AlarmWorkerUnhealthy, m.unhealthyWorkers())
+			m.Alarms.set(api.AlarmTimeZones, m.differentZones())
 			m.Alarms.set(api.AlarmSecretsKey, m.missingKeys())
 			m.Alarms.set(api.AlarmLogArchive, m.failingArchive())
 		}

@@ -59,6 +59,7 @@ run failed or was skipped, and these alarms:
                     not raised for a single user on loopback, as in hearth dev
   STATES_DIFFER     the masters' states differ and no majority agrees
   STORE_STALLED     a standby master's disk does not respond
+  TIME_ZONES        the workers' time zones differ, and time_zone is not set
   WEBHOOK           notifications have waited for delivery for two minutes
   WORKER_UNHEALTHY  a worker fails its own checks, or work that succeeds elsewhere`,
 		Example: "  hearth status\n  hearth status -o wide --masters m1:7070,m2:7070,m3:7070",
