@@ -34,7 +34,7 @@ type Config struct {
 	KillGrace time.Duration
 	// WorkDir is the absolute path under which task directories and spilled output are stored.
 	WorkDir string
-	// Env is the environment from which tasks inherit PATH, HOME, LANG, TMPDIR,
+	// Env is the environment from which tasks inherit PATH, HOME, LANG, TZ, TMPDIR,
 	// the GPU selection, OMP_NUM_THREADS, PYTHONUNBUFFERED and non-secret HEARTH_* variables.
 	Env []string
 	// OwnsProcess means that the executor is the only user of this process. It then becomes a child

@@ -36,6 +36,7 @@ func baseEnv(env []string) []string {
 		case name == "PATH":
 			hasPath = true
 		case name == "HOME", name == "LANG", name == "TMPDIR", name == "PYTHONUNBUFFERED":
+		case name == "TZ", name == "TZDIR":
 		case slices.Contains(secrets, name):
 		case strings.HasSuffix(name, "_VISIBLE_DEVICES"), name == "GPU_DEVICE_ORDINAL", name == "OMP_NUM_THREADS":
 			// These follow the allocation.

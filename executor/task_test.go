@@ -117,7 +117,7 @@ func TestTask_Environment(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
-	p := startExecutor(t, h, "", "LANG=C", "HEARTH_TOKEN=x", "HEARTH_LOG_URL=http://x", "CUDA_VISIBLE_DEVICES=1", "OMP_NUM_THREADS=2",
+	p := startExecutor(t, h, "", "LANG=C", "TZ=Asia/Tokyo", "HEARTH_TOKEN=x", "HEARTH_LOG_URL=http://x", "CUDA_VISIBLE_DEVICES=1", "OMP_NUM_THREADS=2",
 		"GPU_DEVICE_ORDINAL=1", "PYTHONUNBUFFERED=1")
 	s := h.session(nil)
 	task := shellTask(7, "env")
@@ -135,7 +135,7 @@ func TestTask_Environment(t *testing.T) {
 		"CUDA_VISIBLE_DEVICES=1", "GPU_DEVICE_ORDINAL=1",
 		"HEARTH_APP_ID=" + string(p.app), "HEARTH_CORES=2", "HEARTH_EXECUTOR_ID=3", "HEARTH_LOG_URL=http://x",
 		"HEARTH_MEMORY_MIB=512", "HEARTH_TASK_ATTEMPT=1", "HEARTH_TASK_ID=7", "HEARTH_WORKER_ID=w1",
-		"HOME=/home/of/executor", "LANG=de", "MINE=1", "OMP_NUM_THREADS=2", "PYTHONUNBUFFERED=1",
+		"HOME=/home/of/executor", "LANG=de", "MINE=1", "OMP_NUM_THREADS=2", "PYTHONUNBUFFERED=1", "TZ=Asia/Tokyo",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)

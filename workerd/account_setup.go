@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/account"
+	"github.com/hearthd/hearth/workerd/launcher"
 )
 
 // accounts resolves the Unix accounts under which work runs, and checks that none can read the worker's key files.
@@ -57,6 +58,11 @@ func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
 			"give the worker CAP_SYS_ADMIN or create the accounts", "err", err)
 	}
 	return w.prepareForAccounts(p)
+}
+
+// jobEnviron returns what processes inherit from the worker's environment.
+func (w *Worker) jobEnviron(p *parts) []string {
+	return launcher.WithDefaultLocale(p.accounts.Environ(w.deps.Environ), w.cfg.PassEnv)
 }
 
 // prepareForAccounts creates the directories so that jobs of other accounts cannot control them.

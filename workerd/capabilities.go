@@ -3,11 +3,14 @@
 package workerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -47,6 +50,7 @@ func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
 // supervisor, which may enforce other limits than its predecessor.
 func (a *agent) offerCapabilities(info supervisor.Info) {
 	a.capabilities = a.capabilitiesWith(info)
+	a.capabilities[model.TimeZoneLabel] = hostZone(a.launcher.Environ)
 	labels := maps.Clone(a.capabilities)
 	for name, value := range a.offer.Labels {
 		if !model.IsCapability(name) {
@@ -55,6 +59,15 @@ func (a *agent) offerCapabilities(info supervisor.Info) {
 	}
 	a.offer.Labels = labels
 	a.announceOffer()
+}
+
+// hostZone returns the value of model.TimeZoneLabel: the zone of the processes that get none from their job.
+func hostZone(environ []string) string {
+	value := config.Getenv(environ, timezone.Variable)
+	if zone, err := timezone.Local(value); err == nil {
+		return zone
+	}
+	return cmp.Or(model.PrintableName(value), "unknown")
 }
 
 // checkCapabilities refuses a process whose capability the worker has lost since the placement. It adds

@@ -24,8 +24,10 @@ func (r infoRunner) Info() supervisor.Info { return r.info }
 
 func TestCapabilities_FollowTheSupervisor(t *testing.T) {
 	a := &agent{offer: model.Offer{Labels: map[string]string{"zone": "a"}}}
-	a.launcher = &launcher.Launcher{}
-	want := map[string]string{"zone": "a", model.CapabilityOwnerAccount: "true", model.CapabilityMemoryLimit: "true"}
+	a.launcher = &launcher.Launcher{Environ: []string{"TZ=:asia/tokyo"}}
+	want := map[string]string{
+		"zone": "a", model.CapabilityOwnerAccount: "true", model.CapabilityMemoryLimit: "true", model.TimeZoneLabel: "Asia/Tokyo",
+	}
 	for _, info := range []supervisor.Info{{MemoryLimits: true}, {}} {
 		a.offerCapabilities(info)
 		if diff := cmp.Diff(want, a.offer.Labels); diff != "" {

@@ -43,7 +43,7 @@ func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
 	if err != nil {
 		return err
 	}
-	environ := p.accounts.Setup().Environ(p.accounts.Environ(w.deps.Environ))
+	environ := p.accounts.Setup().Environ(w.jobEnviron(p))
 	p.spark.Node.Secure = w.deps.ServerTLS != nil
 	homes := w.cfg.Spark.Homes
 	if home := launch.ParseEnv(environ)["SPARK_HOME"]; len(homes) == 0 && home != "" {

@@ -397,7 +397,7 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		hostname = w.cfg.Advertise
 	}
 	labels := w.labels(p, p.spark.Installed)
-	if most := model.MaxLabels - len(model.Capabilities()); len(labels) > most {
+	if most := model.MaxLabels - len(model.Capabilities()) - len([]string{model.TimeZoneLabel}); len(labels) > most {
 		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), most)
 	}
 	p.offer = model.Offer{
@@ -443,7 +443,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		takesSecrets: w.cfg.OwnerAccounts || w.cfg.SharedSecrets,
 		launcher: &launcher.Launcher{
 			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe),
-			Environ: p.accounts.Environ(w.deps.Environ), Accounts: p.accounts, LogURL: w.webURL(p),
+			Environ: w.jobEnviron(p), Accounts: p.accounts, LogURL: w.webURL(p),
 			DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
 		artifacts:    p.artifacts,

@@ -64,6 +64,7 @@ func HearthRules() Rules {
 			{"spark/sparkconf", "model", "the secrets of a job are one of the lists that merge"},
 			{"model", "internal/safetext", "names and reasons are safe to display"},
 			{"internal/cron", "internal/timezone", "due times are in a zone"},
+			{"spark/sparkconf", "internal/timezone", "properties name time zones"},
 			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
 			{"masterd", "masterd/userserver", "the daemon runs user servers, whose pages sit above web"},

@@ -157,7 +157,9 @@ func (l *Launcher) Prepare(
 		return supervisor.StartRequest{}, err
 	}
 	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.TempPath(lr.Ref.String(), user))
-	c.applyTimeZone(&lr.Spec)
+	if err := errors.Join(c.applyTimeZone(lr.Spec.TimeZone, dir), c.checkLocale(lr.Spec.UsesSpark())); err != nil {
+		return supervisor.StartRequest{}, err
+	}
 	if err := writeFiles(dir, lr.Secret, c.files); err != nil {
 		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 	}

@@ -30,7 +30,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		Spec: wire.LaunchSpec{
 			Kind: model.KindTasks, DriverAddr: "d:9", MergedInto: "driver-1",
 			ProcessSpec: model.ProcessSpec{
-				Command: model.Command{Env: []string{"LANG=de", "HEARTH_WORKER_ID=forged", "EMPTY="}},
+				Command: model.Command{Env: []string{"LANG=POSIX", "HEARTH_WORKER_ID=forged", "EMPTY="}},
 				Files:   []model.File{{Name: "bin/run.sh", Mode: 0o750, Data: []byte("#!")}, {Name: "conf", Mode: 0o400}},
 			},
 		},
@@ -50,7 +50,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		"HEARTH_MASTERS=m1:1,m2:2", "HEARTH_MEMORY_MIB=512", "HEARTH_RESOURCES_FILE=" + filepath.Join(dir, resourcesFile),
 		"HEARTH_RESOURCE_FPGA_X=a", "HEARTH_RESOURCE_GPU=0,1",
 		"HEARTH_SECRET_FILE=" + filepath.Join(dir, secretFile), "HEARTH_WORKER_ID=worker-20261130061500-00000000",
-		"HIP_VISIBLE_DEVICES=0,1", "LANG=de", "OMP_NUM_THREADS=2", "PATH=/bin", "PYTHONUNBUFFERED=1",
+		"HIP_VISIBLE_DEVICES=0,1", "LANG=POSIX", "OMP_NUM_THREADS=2", "PATH=/bin", "PYTHONUNBUFFERED=1",
 		"TMPDIR=" + w.TempPath(ref(3).String(), nil),
 	}
 	if diff := cmp.Diff(want, got.Env); diff != "" {

@@ -6,43 +6,60 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
-	"time"
 
+	"github.com/hearthd/hearth/internal/timezone"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/wire"
 )
 
-// applyTimeZone gives the process of a scheduled run the schedule's zone, unless the job has set TZ. That overrides
-// the worker's own TZ, which describes the host. For Spark, package launch has already decided.
+// zoneDir is in the directory of a process whose host lacks the rules of its time zone.
+const zoneDir = ".hearth-zoneinfo"
+
+// applyTimeZone sets TZ to the first of the job's own TZ, the zone of its spec and the worker's TZ, in its canonical
+// spelling. dir is the process's directory.
 //
-// The C library silently takes a zone for UTC if the host lacks its file. The process then gets the offset that the
-// zone has at the due time.
-func (c *command) applyTimeZone(spec *wire.LaunchSpec) {
-	zone := spec.TimeZone
-	if zone == "" {
-		return
+// The C library silently takes a zone for UTC if the host lacks its file, as small images do. The process then gets
+// the rules that this binary embeds.
+func (c *command) applyTimeZone(specZone, dir string) error {
+	inherited, own := launch.ParseEnv(c.inherited), launch.ParseEnv(c.env)
+	value, isOwn := own[timezone.Variable]
+	whose := "the job's"
+	if !isOwn {
+		value, whose = cmp.Or(specZone, inherited[timezone.Variable]), "the worker's"
+		if value == "" {
+			return nil
+		}
 	}
-	chosen, isSet := launch.ParseEnv(c.env)["TZ"]
-	if !isSet && !spec.UsesSpark() {
-		chosen, c.env = zone, append(slices.Clip(c.env), "TZ="+zone)
-	}
-	if chosen != zone || zone == "UTC" {
-		return
-	}
-	dir := cmp.Or(launch.ParseEnv(slices.Concat(c.inherited, c.env))["TZDIR"], "/usr/share/zoneinfo")
-	if _, err := os.Stat(filepath.Join(dir, zone)); err == nil {
-		return
-	}
-	due, err := time.Parse(time.RFC3339, spec.ScheduledTime)
+	zone, err := timezone.ParseVariable(value)
 	if err != nil {
-		return
+		return fmt.Errorf("%s TZ: %w", whose, err)
 	}
-	_, east := due.Zone()
-	west := due.In(time.FixedZone("", -east)).Format("-07:00") // POSIX counts westwards
-	c.env = append(slices.Clip(c.env), fmt.Sprintf("TZ=<%s>%s", due.Format("-0700"), west))
-	c.warnings = append(c.warnings, fmt.Sprintf(
-		"this worker has no rules for the time zone %s, so TZ has the fixed offset %s; install tzdata on it",
-		zone, due.Format("-07:00")))
+	c.env = append(slices.Clip(c.env), timezone.Variable+"="+zone)
+	hostDir := cmp.Or(own["TZDIR"], inherited["TZDIR"], timezone.HostDir)
+	if names := zonesToSupply(zone, hostDir); len(names) > 0 {
+		c.env, c.files = append(c.env, "TZDIR="+filepath.Join(dir, zoneDir)), slices.Clip(c.files)
+		for _, name := range names {
+			rules, _ := timezone.Rules(name) // it is embedded
+			c.files = append(c.files, model.File{Name: path.Join(zoneDir, name), Mode: 0o600, Data: rules})
+		}
+	}
+	return nil
+}
+
+// zonesToSupply returns the embedded zones that a process needs in place of the host's directory, if any.
+func zonesToSupply(zone, hostDir string) []string {
+	if _, err := os.Stat(filepath.Join(hostDir, zone)); err == nil || zone == timezone.UTC {
+		return nil
+	}
+	if _, err := timezone.Rules(zone); err != nil { // such as JST-9, which states its own rules
+		return nil
+	}
+	// Ubuntu lacks only old names such as US/Eastern. TZDIR must not hide its other zones from the program.
+	if entries, _ := os.ReadDir(hostDir); len(entries) > 0 {
+		return timezone.Names()
+	}
+	return []string{zone}
 }
