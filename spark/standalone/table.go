@@ -81,7 +81,7 @@ func workerRows() []row {
 		{"spark.shuffle.service.enabled", "`--spark-shuffle-service`", ""},
 		{"spark.shuffle.service.port", honoured + ", or `--spark-shuffle-port`", ""},
 		{"spark.storage.cleanupFilesAfterExecutorExit spark.shuffle.service.fetch.rdd.enabled", honoured, ""},
-		{"spark.worker.cleanup.appDataTtl", honoured + ", within `worker.work_budget` and 200 applications", ""},
+		{"spark.worker.cleanup.appDataTtl", honoured + ", within `worker.work_budget`", ""},
 		{"spark.worker.cleanup.enabled", "the key `worker.work_budget`; cleanup is always on", "true"},
 		{
 			"spark.executor.logs.rolling.maxSize spark.executor.logs.rolling.maxRetainedFiles",

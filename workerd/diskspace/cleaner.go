@@ -24,8 +24,11 @@ import (
 )
 
 const (
-	cleanupInterval   = 10 * time.Minute
-	minPruneInterval  = time.Minute // pruning walks the whole work directory
+	cleanupInterval  = 10 * time.Minute
+	minPruneInterval = time.Minute // pruning walks the whole work directory
+	// pruneRest is the least ratio of the time between two prunes to the duration of the first. A week of short jobs
+	// leaves many directories, and walking those every minute would keep a core busy.
+	pruneRest         = 50
 	maxCleanupRetries = 3
 	cleanupRetryDelay = time.Second
 )
@@ -49,7 +52,7 @@ type Cleaner struct {
 	report     func(workdir.PruneStats) // may be nil
 	reclaimNow chan struct{}            // capacity 1; see Reclaim
 
-	lastPrune    time.Time // when it started
+	nextPrune    time.Time // the end of an application starts no prune before this
 	foreignCount int       // entries of dirtree.ForeignDir at the last prune
 	pollVolumes  bool      // see WatchVolumes
 	localRoots   []string  // the directories in SPARK_LOCAL_DIRS
@@ -96,7 +99,7 @@ func NewCleaner(conf Config) *Cleaner {
 	return &Cleaner{
 		log: conf.Log, dir: conf.Dir, temps: conf.Temps, python: conf.Python, purger: conf.Purger,
 		apps: conf.Apps, finished: conf.Finished, report: conf.Report,
-		keep:       workdir.Retention{Apps: workdir.MaxKeptApps, Age: age, Budget: conf.Budget},
+		keep:       workdir.Retention{Age: age, Budget: conf.Budget},
 		gauges:     map[gaugeID]*gauge{},
 		reclaimNow: make(chan struct{}, 1),
 	}
@@ -156,7 +159,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 				continue
 			}
 			c.apps.Cleaned(ctx, app)
-			if time.Since(c.lastPrune) >= minPruneInterval {
+			if !time.Now().Before(c.nextPrune) {
 				c.prune(ctx)
 			}
 		}
@@ -177,7 +180,8 @@ func (c *Cleaner) removeScratch(ctx context.Context, app model.JobID) error {
 }
 
 func (c *Cleaner) prune(ctx context.Context) {
-	c.lastPrune = time.Now()
+	began := time.Now()
+	defer func() { c.nextPrune = began.Add(max(minPruneInterval, pruneRest*time.Since(began))) }()
 	var awaitingArchive map[model.JobID]bool
 	if c.AppsAwaitingArchive != nil {
 		awaitingArchive = c.AppsAwaitingArchive()

@@ -53,7 +53,10 @@ func (w *Dir) Apps() ([]App, error) {
 	return apps, nil
 }
 
-// ScratchApps lists the applications that have a scratch directory, up to MaxKeptApps.
+// maxScratchApps bounds the list in a worker's first message to the leader.
+const maxScratchApps = 200
+
+// ScratchApps lists the applications that have a scratch directory, up to maxScratchApps.
 func (w *Dir) ScratchApps() ([]model.JobID, error) {
 	apps, err := w.Apps()
 	if err != nil {
@@ -61,7 +64,7 @@ func (w *Dir) ScratchApps() ([]model.JobID, error) {
 	}
 	var out []model.JobID
 	for _, a := range apps {
-		if w.hasScratch(a.Name) && len(out) < MaxKeptApps {
+		if w.hasScratch(a.Name) && len(out) < maxScratchApps {
 			out = append(out, model.JobID(a.Name))
 		}
 	}

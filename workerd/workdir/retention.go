@@ -21,10 +21,10 @@ import (
 	"github.com/hearthd/hearth/workerd/jobfile"
 )
 
-// Retention of the directories of finished applications.
+// Retention of the directories of finished applications. Their number has no limit, because a parameter sweep would
+// then delete its own first results.
 const (
-	MaxKeptApps = 200
-	MaxKeptAge  = 7 * 24 * time.Hour
+	MaxKeptAge = 7 * 24 * time.Hour
 	// MinKeptAge is how long a finished application is exempt from the size limit, so that its owner can download
 	// the output. Only a full volume, or a lower Retention.Age, removes it sooner.
 	MinKeptAge = time.Hour
@@ -38,13 +38,9 @@ const failureFile = ".hearth-last-failure"
 
 // Retention limits the directories kept for finished applications and terminated processes.
 type Retention struct {
-	Apps   int // the number of finished applications
 	Age    time.Duration
 	Budget int64 // bytes of the whole work directory; 0 = no limit
 }
-
-// smallAppBytes is the size up to which the count limit is reached before the size limit.
-func (r Retention) smallAppBytes() int64 { return r.Budget / int64(max(1, r.Apps)) }
 
 // PruneStats is the result of one pruning pass. Sizes are bytes on disk, and zero without a budget.
 type PruneStats struct {
@@ -102,7 +98,7 @@ func (w *Dir) RecentlyFailedExecutor(app string, now time.Time) (executor string
 	return strconv.FormatUint(newest, 10), found
 }
 
-// Usage is an amount by UID: bytes, or a number of directories.
+// Usage is a number of bytes by UID.
 type Usage map[int]int64
 
 // FairShare returns the largest amount to which users can be limited so that together they have at most
@@ -180,8 +176,8 @@ func (w *Dir) prunables(now time.Time, inUse func(model.JobID) bool) (list []pru
 
 // Prune removes directories, oldest first, that are too old or whose owners exceed their fair share of the
 // size limit: those of finished applications, and those of active applications' processes that are not
-// needed. The count limit applies only to applications. It keeps the logs of recent failures, and observes
-// MinKeptAge. It skips directories without a marker, and never follows symlinks.
+// needed. It keeps the logs of recent failures, and observes MinKeptAge. It skips directories without a marker,
+// and never follows symlinks.
 func (w *Dir) Prune(
 	ctx context.Context, now time.Time, keep Retention,
 	inUse func(model.JobID) bool, needed func(model.ExecutorRef) bool,
@@ -190,7 +186,7 @@ func (w *Dir) Prune(
 	if err != nil {
 		return stats, err
 	}
-	sizes, userBytes, userApps := map[string]int64{}, Usage{}, Usage{}
+	sizes, userBytes := map[string]int64{}, Usage{}
 	if keep.Budget > 0 {
 		sizes, userBytes = w.measure(ctx)
 	}
@@ -199,7 +195,6 @@ func (w *Dir) Prune(
 	}
 	for _, p := range list {
 		if !p.isProcess() {
-			userApps[p.uid]++
 			stats.Ended += sizes[p.Name]
 		}
 		// An application that exceeds the whole budget goes in any case, so it must not displace smaller ones first.
@@ -209,7 +204,6 @@ func (w *Dir) Prune(
 	}
 	stats.Live -= stats.Ended
 	maxUserBytes := userBytes.FairShare(keep.Budget)
-	maxUserApps := max(1, userApps.FairShare(int64(keep.Apps)))
 	var errs []error
 	for _, p := range list {
 		if ctx.Err() != nil {
@@ -218,14 +212,11 @@ func (w *Dir) Prune(
 		age := now.Sub(p.Used)
 		overBudget := sizes[p.Name] > keep.Budget
 		overSize := overBudget || userBytes[p.uid] > maxUserBytes
-		overCount := userApps[p.uid] > maxUserApps
 		switch {
 		case p.isProcess() && age <= minProcessAge:
 			overSize = false
 		case age.Abs() < MinKeptAge: // a time far in the future comes from a clock jump
 			overSize = false
-			// The count limit must not break the promise of TimeLeft. Small applications got no such promise.
-			overCount = overCount && sizes[p.Name] <= keep.smallAppBytes()
 		}
 		due := age > keep.Age || overSize
 		var freed int64
@@ -236,8 +227,7 @@ func (w *Dir) Prune(
 				freed, err = w.pruneProcess(ctx, p.Name, keep.Budget > 0)
 				stats.Live -= freed
 			}
-		case due || overCount:
-			userApps[p.uid]--
+		case due:
 			var whole bool
 			freed, whole, err = w.pruneApp(ctx, p.App, now, sizes[p.Name])
 			stats.Ended -= freed
@@ -271,7 +261,7 @@ func (w *Dir) TimeLeft(
 		maps.Copy(users, *last)
 	}
 	users[w.UIDOf(string(app))] = size
-	if size <= max(users.FairShare(keep.Budget), keep.smallAppBytes()) {
+	if size <= users.FairShare(keep.Budget) {
 		return 0, false
 	}
 	left = min(MinKeptAge, keep.Age)

@@ -31,7 +31,7 @@ func noneInUse(model.JobID) bool { return false }
 func allNeeded(model.ExecutorRef) bool { return true }
 
 func budgetOnly(budget int64) workdir.Retention {
-	return workdir.Retention{Apps: 1000, Age: 1000 * time.Hour, Budget: budget}
+	return workdir.Retention{Age: 1000 * time.Hour, Budget: budget}
 }
 
 func TestPrune_OldestFirstOverBudget(t *testing.T) {
@@ -53,9 +53,9 @@ func TestPrune_OldestFirstOverBudget(t *testing.T) {
 
 func TestPrune_KeepsLargeOutputForTheAnnouncedTime(t *testing.T) {
 	w, now := testhost.WorkDir(t), time.Now()
-	keep := workdir.Retention{Apps: 2, Age: workdir.MaxKeptAge, Budget: 3 * testhost.MiB}
+	keep := workdir.Retention{Age: workdir.MaxKeptAge, Budget: 3 * testhost.MiB}
 	testhost.EndedApp(t, w, 1, 4, now, 10*time.Minute)
-	for n := 2; n <= 3; n++ { // with these, the count limit is exceeded too
+	for n := 2; n <= 3; n++ {
 		testhost.EndedApp(t, w, n, 1, now, time.Minute)
 	}
 	left, tooLarge := w.TimeLeft(t.Context(), now, keep, testhost.App(1))
@@ -245,7 +245,7 @@ func TestPrune_ResumesInterruptedRemoval(t *testing.T) {
 	}
 }
 
-func TestPrune_CountAndAgeLimits(t *testing.T) {
+func TestPrune_AgeLimit(t *testing.T) {
 	w := testhost.WorkDir(t)
 	now := time.Now()
 	for i := range 6 {
@@ -271,19 +271,37 @@ func TestPrune_CountAndAgeLimits(t *testing.T) {
 	}
 	inUse := func(a model.JobID) bool { return a == testhost.App(3) }
 
-	removed, err := pruneApps(w, now, workdir.Retention{Apps: 2, Age: 100 * time.Hour}, inUse)
+	removed, err := pruneApps(w, now, workdir.Retention{Age: 90 * time.Minute}, inUse)
 	if err != nil || removed != 2 {
 		t.Errorf("removed %d, %v; want 2", removed, err)
 	}
 	want := []string{string(testhost.App(0)), string(testhost.App(1)), string(testhost.App(3)), string(testhost.App(4)), string(testhost.App(9))}
 	if diff := cmp.Diff(want, testhost.Entries(t, w.Path())); diff != "" {
-		t.Errorf("count limit (-want +got):\n%s", diff)
+		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if removed, err = pruneApps(w, now, workdir.Retention{Apps: 99, Age: 30 * time.Minute}, inUse); err != nil || removed != 1 {
+	if removed, err = pruneApps(w, now, workdir.Retention{Age: 30 * time.Minute}, inUse); err != nil || removed != 1 {
 		t.Errorf("removed %d, %v; want 1", removed, err)
 	}
 	if slices.Contains(testhost.Entries(t, w.Path()), string(testhost.App(1))) {
 		t.Error("expired directory was not removed")
+	}
+}
+
+func TestPrune_KeepsAllResultsOfASweep(t *testing.T) {
+	w, now := testhost.WorkDir(t), time.Now()
+	for n := range 230 {
+		dir, err := w.Create(model.ExecutorRef{Job: testhost.App(n)}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, "result.txt"), []byte("1"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		testhost.EndedApp(t, w, n, 0, now, 2*workdir.MinKeptAge)
+	}
+	keep := workdir.Retention{Age: workdir.MaxKeptAge, Budget: 20 << 30}
+	if removed, err := pruneApps(w, now, keep, noneInUse); removed != 0 || err != nil {
+		t.Errorf("removed %d, %v; want none", removed, err)
 	}
 }
 
@@ -330,12 +348,11 @@ func TestPrune_OwnerDisplacesOnlyOwnLogs(t *testing.T) {
 		script string // runs in the directory of bob's running application, number 4
 		want   []int
 	}{
-		"hard links":        {budgetOnly(6 * testhost.MiB), "for i in 1 2 3 4 5 6 7; do ln data $i; done", []int{0, 1, 2, 3, 4}},
-		"sparse file":       {budgetOnly(6 * testhost.MiB), "truncate -s 1G big", []int{0, 1, 2, 3, 4}},
-		"large file":        {budgetOnly(6 * testhost.MiB), "head -c 7M /dev/urandom >big", []int{0, 4}},
-		"temporary file":    {budgetOnly(6 * testhost.MiB), "head -c 7M /dev/urandom >../../" + workdir.TempsDir, []int{0, 3, 4}},
-		"finished usage":    {budgetOnly(4 * testhost.MiB), "", []int{0, 3, 4}},
-		"many applications": {workdir.Retention{Apps: 2, Age: workdir.MaxKeptAge}, "", []int{0, 3, 4}},
+		"hard links":     {budgetOnly(6 * testhost.MiB), "for i in 1 2 3 4 5 6 7; do ln data $i; done", []int{0, 1, 2, 3, 4}},
+		"sparse file":    {budgetOnly(6 * testhost.MiB), "truncate -s 1G big", []int{0, 1, 2, 3, 4}},
+		"large file":     {budgetOnly(6 * testhost.MiB), "head -c 7M /dev/urandom >big", []int{0, 4}},
+		"temporary file": {budgetOnly(6 * testhost.MiB), "head -c 7M /dev/urandom >../../" + workdir.TempsDir, []int{0, 3, 4}},
+		"finished usage": {budgetOnly(4 * testhost.MiB), "", []int{0, 3, 4}},
 	} {
 		w, dir := testhost.WorkDir(t), ""
 		for n, uid := range []int{ann, bob, bob, bob, bob} {
