@@ -68,6 +68,11 @@ type JobFile struct {
 // paths lead.
 const ExecutorProjectDir = ".hearth-project"
 
+// UnfinishedSuffix ends the Path of an entry in a LogFileList that is no file, and has no Version. The entry says that
+// Spark has begun to write the directory before the suffix, and has not committed that write. A client that takes the
+// entry for a file cannot fetch it, and so does not save the dataset either.
+const UnfinishedSuffix = "/_temporary"
+
 // Name returns the path by which the job's code knew the file.
 func (f JobFile) Name() string {
 	if _, name, ok := strings.Cut("/"+f.Path, "/"+ExecutorProjectDir+"/"); ok {

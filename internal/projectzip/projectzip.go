@@ -20,6 +20,11 @@ const (
 	SparkAlias = ".hearth-project"
 	// SupportDir holds what Hearth adds to the user's files. Python finds the project if this is in PYTHONPATH.
 	SupportDir = ".hearth"
+	// LeftOutFile has a line for each path that the user's directory has and the archive lacks. A directory's name
+	// ends with a slash, which Unlisted follows if its contents have no lines.
+	LeftOutFile = SupportDir + "/left-out"
+	// Unlisted ends a line of LeftOutFile.
+	Unlisted = "**"
 
 	// MaxEntries limits the number of files and directories.
 	MaxEntries = 50_000

@@ -151,6 +151,10 @@ func readRecord(dir *os.File, name string) ([]byte, error) {
 
 // has reports whether a file is only an input.
 func (in inputs) has(name string, st *unix.Stat_t) bool {
+	isStandIn := st.Size == 0 && st.Mode&0o777 == 0o200 // for an outdated file; see changes.py in package project
+	if isStandIn {
+		return true
+	}
 	unchanged := in.atLaunch[fingerprintOf(name, st)] || in.wasFetched(name, st)
 	return unchanged && in.datasets.rootOf(name) == ""
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -61,7 +62,7 @@ func (r *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	if req.Stream == api.LogFile {
 		return r.sendFile(rel, req, send)
 	}
-	files, complete, err := r.list(ctx, rel, req.Path)
+	files, unfinished, complete, err := r.list(ctx, rel, req.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errGone
 	} else if err != nil {
@@ -75,25 +76,48 @@ func (r *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 		return send(api.LogChunk{Data: summary.Encode()})
 	}
 	var list []byte
-	for _, f := range files {
+	for _, f := range append(files, unfinishedMarkers(files, unfinished)...) {
 		list = f.AppendTo(list)
 	}
 	return send(api.LogChunk{Data: list, Truncated: !complete})
 }
 
-func (r *Reader) list(ctx context.Context, rel, only string) (files []api.JobFile, complete bool, err error) {
+// unfinishedMarkers returns an entry for each of the unfinished directories that holds one of the files.
+func unfinishedMarkers(files []api.JobFile, unfinished []string) (markers []api.JobFile) {
+	unmarked := map[string]bool{}
+	for _, dir := range unfinished {
+		unmarked[dir] = path.Base(dir) != api.ExecutorProjectDir // the top of a project is no dataset
+	}
+	for _, f := range files {
+		for dir := path.Dir(f.Path); dir != "."; dir = path.Dir(dir) {
+			if unmarked[dir] {
+				delete(unmarked, dir)
+				marker := api.JobFile{Path: dir + api.UnfinishedSuffix}
+				if strings.HasPrefix(marker.Name(), f.Dataset+"/") {
+					marker.Dataset = f.Dataset
+				}
+				markers = append(markers, marker)
+			}
+		}
+	}
+	return markers
+}
+
+func (r *Reader) list(
+	ctx context.Context, rel, only string,
+) (files []api.JobFile, unfinished []string, complete bool, err error) {
 	dir, err := r.work.Root().OpenDir(rel)
 	if err != nil {
-		return nil, false, err
+		return nil, nil, false, err
 	}
 	defer dir.Close()
 	in, err := readInputs(ctx, dir)
 	if err != nil {
-		return nil, false, err
+		return nil, nil, false, err
 	}
 	listBytes := 0
 	w := walker{only: only, visit: func(name string, st *unix.Stat_t) bool {
-		if in.has(name, st) {
+		if in.has(name, st) && !isLeftOutList(name) {
 			return true
 		}
 		f := api.JobFile{Path: name, Size: st.Size, Version: versionOf(st)}
@@ -106,7 +130,7 @@ func (r *Reader) list(ctx context.Context, rel, only string) (files []api.JobFil
 		return true
 	}}
 	complete = w.walk(ctx, dir)
-	return files, complete, nil
+	return files, w.unfinished, complete, nil
 }
 
 // versionOf includes the size, because the ctime comes from a coarse clock.
@@ -116,7 +140,7 @@ func (r *Reader) sendFile(rel string, req api.LogRequest, send func(api.LogChunk
 	if err := api.CheckFilePath(req.Path); err != nil {
 		return err
 	}
-	if isPrivate(req.Path) {
+	if isPrivate(req.Path) && !isLeftOutList(req.Path) {
 		return fmt.Errorf("%w: Hearth's own files cannot be downloaded", model.ErrRejected)
 	}
 	dir, err := r.work.Root().OpenDir(path.Join(rel, path.Dir(req.Path)))

@@ -81,13 +81,14 @@ func TestSummary_NamesOnlyOutput(t *testing.T) {
 	for script, want := range map[string]string{
 		"chmod +x in; mkdir spark-warehouse __pycache__; touch __pycache__/a .a.crc stdout stderr.1 .hearth-x": "",
 		"ln -s /etc etc; ln -s in link; mkfifo fifo":                                                           "",
-		"echo more >>in":                                "1 file: in",
-		"touch -d 2001-01-01 old":                       "1 file: old",
-		"mkdir -p a/b/c; touch a/b/1 a/b/c/2 z":         "3 files: a/b/ (2 files), z",
-		"touch 1 2 3 4 5 6 7":                           "7 files: 1, 2, 3, 4, 5, 6 and others",
-		"touch 'a\x1b[2J'":                              "1 file: a [2J",
-		"touch a; mkdir -p " + strings.Repeat("d/", 70): "at least 1 file: a",
-		"mkdir -p .hearth-project/.hearth; cd .hearth-project; touch .hearth/a b": "1 file: b",
+		"touch outdated; chmod 200 outdated":                                                                   "",
+		"echo more >>in":                                                                                       "1 file: in",
+		"touch -d 2001-01-01 old":                                                                              "1 file: old",
+		"mkdir -p a/b/c; touch a/b/1 a/b/c/2 z":                                                                "3 files: a/b/ (2 files), z",
+		"touch 1 2 3 4 5 6 7":                                                                                  "7 files: 1, 2, 3, 4, 5, 6 and others",
+		"touch 'a\x1b[2J'":                                                                                     "1 file: a [2J",
+		"touch a; mkdir -p " + strings.Repeat("d/", 70):                                                        "at least 1 file: a",
+		"mkdir -p .hearth-project/.hearth; cd .hearth-project; touch .hearth/a b":                              "1 file: b",
 	} {
 		p := launch(t, "echo 1 >in")
 		p.shell(script)
@@ -141,6 +142,37 @@ func TestList_NamesTheRecordedDatasets(t *testing.T) {
 		slices.Sort(got)
 		if !slices.Equal(got, slices.Sorted(strings.FieldsSeq(want))) || err != nil || parseErr != nil {
 			t.Errorf("%s: got %q and the errors %v and %v, want %q", record, got, err, parseErr, want)
+		}
+	}
+}
+
+func TestList_MarksUnfinishedDatasets(t *testing.T) {
+	p := launch(t, "")
+	p.shell(`mkdir -p t/d=1 t/_temporary/0 dynamic/.spark-staging-1 empty/_temporary whole
+		touch t/d=1/part-0 dynamic/part-0 whole/part-0; echo +t >.hearth-datasets`)
+	for below, want := range map[string]string{
+		"": "dynamic/_temporary= t/_temporary=t", "t/d=1": "t/_temporary=t", "whole": "", "empty": "",
+	} {
+		list, err := p.read(api.LogFileList, below, "")
+		files, parseErr := api.ParseFileList([]byte(list))
+		var got []string
+		for _, f := range files {
+			if f.Version == 0 {
+				got = append(got, f.Path+"="+f.Dataset)
+			}
+		}
+		slices.Sort(got)
+		if strings.Join(got, " ") != want || err != nil || parseErr != nil {
+			t.Errorf("below %q: got %q and the errors %v and %v, want %q", below, got, err, parseErr, want)
+		}
+	}
+}
+
+func TestList_HasNoPrivateFileButTheLeftOutList(t *testing.T) {
+	p := launch(t, "mkdir .hearth; echo data >.hearth/left-out; touch .hearth/roots")
+	for below, want := range map[string]bool{".hearth/left-out": true, ".hearth/roots": false, ".hearth": false, "": false} {
+		if got, err := p.read(api.LogFileList, below, ""); (got != "") != want || err != nil {
+			t.Errorf("below %q: got %q and the error %v", below, got, err)
 		}
 	}
 }

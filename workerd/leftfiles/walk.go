@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -34,6 +35,17 @@ func isPrivate(name string) bool {
 	return workdir.IsOutput(name)
 }
 
+// isLeftOutList reports whether a path is the list of what the job's project lacks. That is the only private file that
+// the owner may read, and a list of files has it only on request.
+func isLeftOutList(name string) bool {
+	return name == projectzip.LeftOutFile || name == api.ExecutorProjectDir+"/"+projectzip.LeftOutFile
+}
+
+// isStaging reports whether Spark keeps uncommitted files in a directory. A write removes that directory when it ends.
+func isStaging(base string) bool {
+	return base == "_temporary" || strings.HasPrefix(base, ".spark-staging-") || strings.HasPrefix(base, ".hive-staging")
+}
+
 // isNoise reports whether a path is a by-product of Python or Spark. It is listed only if the user names it.
 func isNoise(name string) bool {
 	base := path.Base(name)
@@ -50,6 +62,8 @@ func isNoise(name string) bool {
 type walker struct {
 	only  string                                  // if set, the one file or directory to visit
 	visit func(name string, st *unix.Stat_t) bool // false ends the walk
+
+	unfinished []string // the directories that contain a staging directory, also those above only
 
 	top        unix.Stat_t
 	entries    int
@@ -97,7 +111,12 @@ func (w *walker) examine(ctx context.Context, parent *os.File, name string) {
 	selected := w.only == "" || strings.HasPrefix(name+"/", w.only+"/")
 	isOutput := selected && !isNoise(name)
 	wanted := named || isOutput
-	if !wanted || isPrivate(name) {
+	if isStaging(path.Base(name)) && !named {
+		w.unfinished = append(w.unfinished, path.Dir(name))
+	}
+	leadsToList := named && isLeftOutList(w.only)
+	hidden := isPrivate(name) && !leadsToList
+	if !wanted || hidden {
 		return
 	}
 	var st unix.Stat_t

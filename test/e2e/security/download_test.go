@@ -82,6 +82,69 @@ func TestDownload_ReplacesADatasetOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestDownload_RefusesADatasetWhoseCommitWasKilled(t *testing.T) {
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1})
+	c.Run(t, "submit", "--wait", "--name", "killed", "--deploy-mode", "cluster", "--", "sh", "-c",
+		"mkdir -p t/d=1 t/_temporary/0/task_2; touch t/d=1/part-1 t/_temporary/0/task_2/part-2 log; "+
+			"echo +t >.hearth-datasets; kill -9 $$")
+	for paths, want := range map[string]string{"": "log", "t": "", "t/d=1": "", "log": "log", "t/d=1/part-1": "t"} {
+		local := t.TempDir()
+		r := c.Run(t, append([]string{"job", "download", "--out", local, "killed"}, strings.Fields(paths)...)...)
+		if want == "" || paths == "" {
+			r.WantCode(t, 1).WantStderr(t, `"t" may lack rows`)
+		} else {
+			r.WantCode(t, 0).WantStderr(t, "is FAILED")
+		}
+		saved, _ := filepath.Glob(local + "/*")
+		if got := strings.ReplaceAll(strings.Join(saved, " "), local+"/", ""); got != want {
+			t.Errorf("with the paths %q: got %q, want %q", paths, got, want)
+		}
+	}
+	if got := c.Run(t, "job", "download", "--dry-run", "killed", "t").WantCode(t, 0).Stdout; got != "t/d=1/part-1\n" {
+		t.Errorf("--dry-run lists %q, want the file to salvage", got)
+	}
+}
+
+func TestDownload_ReplacesWhatWasLeftOutOnlyByName(t *testing.T) {
+	c, local := e2e.NewCluster(t, e2e.Size{Masters: 1}), t.TempDir()
+	e2e.RunTool(t, "", "sh", "-c", `cd "$0"; mkdir data; echo data >.gitignore; echo old | tee data/orders.csv >sent`, local)
+	c.Run(t, "submit", "--wait", "--name", "append", "--project", local, "--", "sh", "-c",
+		"mkdir data; echo new | tee -a data/orders.csv >sent").WantCode(t, 0)
+	download := func(want string, paths ...string) e2e.Result {
+		r := c.Run(t, append([]string{"job", "download", "--out", local, "--force", "append"}, paths...)...)
+		if got := e2e.ReadText(t, local+"/data/orders.csv") + e2e.ReadText(t, local+"/sent"); got != want {
+			t.Errorf("with the paths %q: got %q, want %q", paths, got, want)
+		}
+		return r
+	}
+	download("old\nold\n").WantCode(t, 1).WantStderr(t, `"data/orders.csv" was not sent with the project`)
+	download("old\nold\n", "data").WantCode(t, 1)
+	download("old\nnew\n", "sent").WantCode(t, 0)
+	download("new\nnew\n", "data/orders.csv").WantCode(t, 0)
+}
+
+// The masters keep the details of about 200 jobs. A worker applies its retention policy when it starts.
+func TestDownload_FirstResultOfASweep(t *testing.T) {
+	testtier.Long(t)
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
+	submit := func(flags ...string) string {
+		args := append(append([]string{"submit"}, flags...), "--", "sh", "-c", "echo 1 >result.txt")
+		return strings.TrimSpace(c.Run(t, args...).WantCode(t, 0).Stdout)
+	}
+	first := []string{submit("--wait", "--private-dir"), submit("--wait", "--deploy-mode", "cluster")}
+	for range 230 {
+		submit("--wait", "--private-dir")
+		submit("--wait", "--deploy-mode", "cluster")
+	}
+	c.RestartWith(t, c.Workers[0])
+	submit("--wait", "--private-dir")
+	for _, id := range first {
+		if got := c.Run(t, "job", "download", "--out", t.TempDir(), id).WantCode(t, 0); got.Stdout != "result.txt\n" {
+			t.Errorf("%s: got %+v, want result.txt", id, got)
+		}
+	}
+}
+
 func TestDownload_WarnsOfOutputThatWillNotLast(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
 	c.RestartWith(t, c.Workers[0], e2e.Key("worker.work_budget", "1m"))

@@ -46,6 +46,8 @@ The files go into a new directory, named after the job's ID. With --out, a local
 or Spark dataset that differs is an error. --force replaces it, after the whole transfer
 has succeeded. A dataset is replaced as a whole, which deletes all other local files in
 it. If a PATH names a part of a dataset, such as a partition, only that part is replaced.
+A file or dataset that --project has left out is replaced only if a PATH names it.
+A dataset whose write has not finished is an error, unless each PATH names one file.
 
 It fetches the files of the latest attempt, from the driver and the executors.
 JOB/N selects one attempt or executor. Links are never fetched. Hidden entries, such as
@@ -107,6 +109,19 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 	if err != nil {
 		return errors.Join(listErr, err)
 	}
+	finished, unfinishedErr := download.Finished(files, paths)
+	if f.dryRun && unfinishedErr != nil { // a user who salvages files needs their names
+		warnf(cmd, "%s", safetext.Line(unfinishedErr.Error()))
+		files = slices.DeleteFunc(files, download.File.IsMarker)
+	} else {
+		files, listErr = finished, errors.Join(listErr, unfinishedErr)
+	}
+	if listErr != nil && len(files) == 0 {
+		return listErr
+	}
+	if target.job.State == model.JobFailed || target.job.State == model.JobKilled {
+		cmd.PrintErrf("hearth: %s is %s, so it may not have finished its files\n", target.job.ID, target.job.State)
+	}
 	v := DownloadView{Version: api.ViewVersion, Dir: f.dir, Files: []string{}}
 	if f.dir == "" {
 		v.Dir = download.UnusedName(defaultDir)
@@ -124,12 +139,9 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 		return fmt.Errorf("the files have %s, which exceeds --max-size %s; raise it, or name the paths that you need",
 			cmdutil.Size(int64(mib)+1), f.maxSize)
 	default:
-		options := download.Options{Dir: f.dir, Paths: paths, Force: f.force, Incomplete: listErr != nil}
-		if f.dir == "" {
-			options.Dir, options.NewDir = defaultDir, true
-		}
 		var saved download.Result
-		saved, err = download.Save(ctx, c, files, options)
+		options := download.Options{Dir: defaultDir, NewDir: true, Paths: paths, Incomplete: listErr != nil}
+		saved, err = f.save(ctx, c, files, options)
 		v.Dir, v.Files = saved.Dir, saved.Files
 		f.reportSaved(s.Err, saved, listErr != nil || err != nil)
 	}
@@ -142,6 +154,22 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 		}
 		return nil
 	})
+}
+
+// save applies --out and --force to options, and saves the files.
+func (f *downloadFlags) save(
+	ctx context.Context, c download.Source, files []download.File, options download.Options,
+) (_ download.Result, err error) {
+	if f.dir != "" {
+		options.Dir, options.NewDir, options.Force = f.dir, false, f.force
+	}
+	if options.Force {
+		options.LeftOut, err = download.ReadLeftOut(ctx, c, files[0].Process)
+		if err != nil {
+			return download.Result{}, fmt.Errorf("find out which files the job's project lacks: %w", err)
+		}
+	}
+	return download.Save(ctx, c, files, options)
 }
 
 func (f *downloadFlags) reportSaved(w io.Writer, saved download.Result, failed bool) {
@@ -230,6 +258,10 @@ func selectFiles(notices io.Writer, files []download.File, paths []string) (sele
 	}
 	withheld := map[string]bool{}
 	for _, f := range files {
+		if f.IsMarker() { // it may lie above the paths
+			selected = append(selected, f)
+			continue
+		}
 		if len(paths) > 0 && !slices.ContainsFunc(paths, f.Within) {
 			continue
 		}
