@@ -53,6 +53,8 @@ type MasterConfig struct {
 
 	// InitialPolicy is the scheduling policy of a new cluster. An existing cluster ignores it.
 	InitialPolicy model.SchedulingPolicy
+	// InitialTimeZone is likewise the setting time_zone of a new cluster, in its canonical spelling. It may be empty.
+	InitialTimeZone string
 }
 
 // WorkerConfig is the configuration of `hearth worker`.

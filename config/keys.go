@@ -92,6 +92,11 @@ func masterKeys(c *MasterConfig) []key {
 			value: enumValue((*string)(&c.InitialPolicy), string(model.PolicyFIFO), string(model.PolicyFair)),
 		},
 		key{
+			section: "cluster", name: model.SettingTimeZone,
+			usage: "time zone of the jobs of a new cluster, such as Europe/Berlin; later, use hearth settings set",
+			value: zoneValue(&c.InitialTimeZone),
+		},
+		key{
 			section: "raft", name: "bootstrap_expect", flag: "bootstrap-expect",
 			usage: "number of masters required to bootstrap the cluster; required with --join",
 			value: intValue(&c.Raft.BootstrapExpect, 1, maxExpect),

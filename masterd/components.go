@@ -159,7 +159,7 @@ func (m *Master) wireStats() {
 func (m *Master) wireLeader() {
 	m.reconciler = &membership.Reconciler{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, View: m.fsm.View,
-		Gossip: m.goss, Conn: m.conns.Get, Policy: m.cfg.InitialPolicy, Log: m.log,
+		Gossip: m.goss, Conn: m.conns.Get, Policy: m.cfg.InitialPolicy, TimeZone: m.cfg.InitialTimeZone, Log: m.log,
 	}
 	m.firstToken = &acl.FirstToken{
 		Required: m.cfg.TokensRequired, DataDir: m.cfg.DataDir, Node: m.node, View: m.fsm.View, Log: m.log,
@@ -225,6 +225,7 @@ func (m *Master) wireHealth() {
 		Unresolved: goss.Unresolved,
 		Quorum:     func() api.Quorum { return m.views.Quorum() }, // wireViews runs later
 
+		TimeZone:       func() string { return m.fsm.View().Settings().TimeZone },
 		TokensRequired: m.cfg.TokensRequired,
 		Workers:        func(visit func(*model.Worker) bool) { m.fsm.View().Workers(visit) },
 		Tokens:         func(visit func(*model.Token) bool) { m.fsm.View().Tokens(visit) },

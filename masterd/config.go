@@ -38,6 +38,8 @@ type Config struct {
 
 	// InitialPolicy is the scheduling policy of a new cluster. An existing cluster ignores it.
 	InitialPolicy model.SchedulingPolicy
+	// InitialTimeZone is likewise the setting time_zone of a new cluster, in its canonical spelling. It may be empty.
+	InitialTimeZone string
 
 	WorkerHeartbeat time.Duration
 	// WorkerFailedTimeout is the time without a heartbeat after which a worker

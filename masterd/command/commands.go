@@ -20,6 +20,12 @@ func InitCluster(c model.ClusterIdentity, s model.Settings) *replogv1.Command {
 	}}}
 }
 
+// SetSetting changes one of the cluster's settings.
+func SetSetting(name, value string) *replogv1.Command {
+	set := &replogv1.SetSettings{Settings: []*replogv1.Setting{{Name: name, Value: value}}}
+	return &replogv1.Command{Kind: &replogv1.Command_SetSettings{SetSettings: set}}
+}
+
 // RaiseFeatureLevel enables the next feature level. All Raft members must have recorded it.
 func RaiseFeatureLevel(level uint32) *replogv1.Command {
 	raise := &replogv1.RaiseFeatureLevel{Level: level}

@@ -30,6 +30,7 @@ type Reconciler struct {
 	Gossip    MemberLister
 	Conn      func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	Policy    model.SchedulingPolicy               // policy of a new cluster
+	TimeZone  string                               // setting of a new cluster; may be empty
 	Log       hclog.Logger
 
 	// admission keeps new masters out while the feature level is being raised. It guards refused.
@@ -55,6 +56,10 @@ func (rc *Reconciler) RegisterLeader(ctx context.Context) error {
 	if rc.View().CountMasters() == 0 {
 		if _, err := rc.RaiseFeatureLevel(ctx); err != nil {
 			rc.Log.Warn("new cluster stays at feature level 1 until `hearth operator upgrade finalize`", "err", err)
+		} else if rc.TimeZone != "" { // the setting needs feature level 2
+			if err := command.Commit(ctx, rc.Node, command.SetSetting(model.SettingTimeZone, rc.TimeZone)); err != nil {
+				return fmt.Errorf("set the time zone of the new cluster: %w", err)
+			}
 		}
 	}
 	return rc.registerMaster(ctx, rc.Local.Record)

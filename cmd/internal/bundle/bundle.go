@@ -31,6 +31,8 @@ type Shared struct {
 	Dedicated bool `json:"dedicated,omitempty"`
 	// PythonIndex is the workers' worker.python_index.
 	PythonIndex string `json:"python_index,omitempty"`
+	// TimeZone is the masters' cluster.time_zone.
+	TimeZone string `json:"time_zone,omitempty"`
 }
 
 // Roles returns the daemons of a host.

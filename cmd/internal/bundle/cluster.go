@@ -50,6 +50,7 @@ type Spec struct {
 	Dedicated   bool
 	DNSName     string
 	PythonIndex string
+	TimeZone    string
 	Operator    string // as in Cluster
 }
 
@@ -67,7 +68,7 @@ func Init(dir string, spec Spec) (*Cluster, error) {
 	c := &Cluster{
 		Shared: Shared{
 			ID: rand.Text(), Name: filepath.Base(dir),
-			DNSName: spec.DNSName, Dedicated: spec.Dedicated, PythonIndex: spec.PythonIndex,
+			DNSName: spec.DNSName, Dedicated: spec.Dedicated, PythonIndex: spec.PythonIndex, TimeZone: spec.TimeZone,
 		},
 		Operator: spec.Operator, dir: dir,
 	}

@@ -55,6 +55,8 @@ type Config struct {
 	// SparkHomes are the workers' Spark installations.
 	SparkHomes []string
 
+	timeZone string // of a new cluster of RunDev
+
 	// Secure enables mutual TLS, gossip encryption and access tokens.
 	Secure bool
 	// FirstPort is the port of WebURL, above which the masters of RunDev listen, or 0 to let the kernel choose.

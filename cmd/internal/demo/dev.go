@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/portprobe"
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -41,6 +42,7 @@ func masterPortKeys() []string {
 func (c Config) devKeys(n int) []string {
 	env := []string{
 		config.EnvName("cluster.policy") + "=" + string(model.PolicyFair),
+		config.EnvName("cluster.time_zone") + "=" + c.timeZone,
 		config.EnvName("http.public_url") + "=" + c.WebURL,
 	}
 	for i, key := range masterPortKeys() {
@@ -91,6 +93,14 @@ func RunDev(ctx context.Context, cfg Config, reset bool, ready func(c *Cluster, 
 	defer func() { _ = lock.Close() }()
 	if err := cfg.prepareDev(ctx, reset); err != nil {
 		return err
+	}
+	if !hasMasterData(cfg.Dir) { // an existing cluster keeps its setting
+		cfg.timeZone, err = timezone.Local(config.Getenv(cfg.Env, timezone.Variable))
+		if err != nil {
+			return usagef("cannot tell this machine's time zone, so set TZ: %w", err)
+		}
+		_, _ = fmt.Fprintf(cfg.Out, "Jobs will have the time zone %s, like this machine. "+
+			"To change it: hearth settings set time_zone=ZONE\n", cfg.timeZone)
 	}
 	c := &cluster{cfg: cfg}
 	err = c.serve(ctx, ready)

@@ -48,7 +48,7 @@ func write(path, text string) {
 }
 
 func newCluster(t *testing.T, hosts ...string) *bundle.Cluster {
-	return must(bundle.Init(filepath.Join(t.TempDir(), "prod"), bundle.Spec{Hosts: hosts, Operator: "ann", DNSName: "localhost"}))
+	return must(bundle.Init(filepath.Join(t.TempDir(), "prod"), bundle.Spec{Hosts: hosts, Operator: "ann", DNSName: "localhost", TimeZone: "Asia/Tokyo"}))
 }
 
 func bundleOf(c *bundle.Cluster, host string) *bundle.Bundle {
@@ -149,9 +149,9 @@ func TestRun_TurnsEverythingOn(t *testing.T) {
 	check(err)
 	w, _, err := config.LoadWorker(h.Layout.path("worker.hcl"), nil, nil)
 	check(err)
-	got := fmt.Sprintln(m.Access.Tokens, m.InitialPolicy, m.Spark.Connect.Port.Number, m.Spark.ReverseProxy, m.HTTP.PublicURL,
+	got := fmt.Sprintln(m.Access.Tokens, m.InitialPolicy, m.InitialTimeZone, m.Spark.Connect.Port.Number, m.Spark.ReverseProxy, m.HTTP.PublicURL,
 		exists(m.Secrets.KeyFile), w.Spark.ShuffleService, must(ca.Show(m.TLS.Dir))[0].Hosts, exists(h.Layout.path("../escape")))
-	if want := "required fair 15002 true https://localhost:8080 true true [localhost 127.77.0.1] false\n"; got != want {
+	if want := "required fair Asia/Tokyo 15002 true https://localhost:8080 true true [localhost 127.77.0.1] false\n"; got != want {
 		t.Errorf("got %s want %s", got, want)
 	}
 	h.wantNoChange(t, succeeds)

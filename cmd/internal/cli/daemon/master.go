@@ -183,7 +183,7 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		Join: c.Gossip.Join, BootstrapExpect: c.Raft.BootstrapExpect,
 		RaftPreset:        c.Raft.Preset,
 		SnapshotThreshold: uint64(c.Raft.SnapshotThreshold), SnapshotInterval: c.Raft.SnapshotInterval,
-		InitialPolicy: c.InitialPolicy,
+		InitialPolicy: c.InitialPolicy, InitialTimeZone: c.InitialTimeZone,
 
 		SingletonLease:           c.Scheduler.SingletonLease,
 		WorkerFailedTimeout:      c.Scheduler.WorkerFailedTimeout,

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/bundle"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -63,6 +64,11 @@ a worker, and the first three also run a master.`,
 					"such as prod, and the hosts follow it")
 			}
 			spec.Hosts, spec.Operator = args[1:], cmp.Or(spec.Operator, operatorName())
+			zone, source, err := clusterZone(spec.TimeZone, s.Env)
+			if err != nil {
+				return cmdutil.Usagef("cluster init: %v", err)
+			}
+			spec.TimeZone = zone
 			c, err := bundle.Init(args[0], spec)
 			if err != nil {
 				return err
@@ -71,18 +77,34 @@ a worker, and the first three also run a master.`,
 				return err
 			}
 			return printLine(s, "Then log in as %s: hearth cluster login %s\n"+
-				"Keep %[2]s private, off the cluster and backed up.",
-				spec.Operator, args[0])
+				"Keep %[2]s private, off the cluster and backed up.\n"+
+				"Jobs will have the time zone %s, %s. To change it: hearth settings set time_zone=ZONE",
+				spec.Operator, args[0], zone, source)
 		},
 	}
 	cmd.Flags().StringVar(&spec.DNSName, "dns-name", "", dnsNameUsage)
 	cmd.Flags().StringVar(&spec.PythonIndex, "python-index", "", pythonIndexUsage+" (default: PyPI)")
+	cmd.Flags().StringVar(&spec.TimeZone, "time-zone", "",
+		"time `zone` of jobs and schedules, such as Europe/Berlin or UTC (default: this machine's)")
 	cmd.Flags().IntVar(&spec.MasterCount, "master-count", 0,
 		"how many of the first hosts run a master (default: 3, or 1 with fewer hosts)")
 	cmd.Flags().BoolVar(&spec.Dedicated, "dedicated", false, "run no worker on the masters' hosts")
 	cmd.Flags().StringVar(&spec.Operator, "operator", "",
 		"user name of the first operator (default: yours, or admin for a system account)")
 	return cmd
+}
+
+// clusterZone returns the time zone of a new cluster, and says where it is from. flag is --time-zone.
+func clusterZone(flag string, env []string) (zone, source string, err error) {
+	if flag != "" {
+		zone, err = timezone.Parse(flag)
+		return zone, "as you chose", err
+	}
+	zone, err = timezone.Local(config.Getenv(env, timezone.Variable))
+	if err != nil {
+		return "", "", fmt.Errorf("cannot tell this machine's time zone, so pass --time-zone: %w", err)
+	}
+	return zone, "like this machine", nil
 }
 
 // operatorName avoids system accounts, whose work the workers refuse.
