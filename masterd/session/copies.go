@@ -21,11 +21,14 @@ import (
 // 8 seconds that the newcomer waits for its Welcome.
 const maxHeartbeatWait = 3 * time.Second
 
-// displaces reports whether registering hello would replace a live worker w that may be another process. Two
-// processes cannot have the same address in the same boot.
+// samePlace reports whether hello has the address and the boot of w, which two running processes cannot share.
+func samePlace(hello *wire.WorkerHello, w *model.Worker) bool {
+	return hello.Offer.GRPCAddr == w.Offer.GRPCAddr && hello.BootID == w.BootID
+}
+
+// displaces reports whether registering hello would replace a live worker w that may be another process.
 func displaces(hello *wire.WorkerHello, w *model.Worker) bool {
-	samePlace := hello.Offer.GRPCAddr == w.Offer.GRPCAddr && hello.BootID == w.BootID
-	return !samePlace && !w.State.Gone()
+	return !samePlace(hello, w) && !w.State.Gone()
 }
 
 // claimWorker reserves the worker's ID for one Hello. The caller must call release once it has attached its session,

@@ -77,8 +77,11 @@ func TestSimCopy_OnlyOneOfTwoThatStartTogetherRegisters(t *testing.T) {
 		if err := registeredAt(t, c, first); err != nil || c.Starts() != 4 || len(second.Runs()) != 0 {
 			t.Errorf("%v; %d starts, and the other worker runs %v; want 4 on one worker", err, c.Starts(), second.Runs())
 		}
-		c.StopWorker(second)
-		c.DropWorker(second)
+
+		// The other one has the same incarnation, and knows nothing of the reports that the first has sent.
+		c.StopWorker(first)
+		c.DropWorker(first)
+		c.Until("the copy takes over", testTimeout, func() error { return registeredAt(t, c, second) })
 	})
 }
 

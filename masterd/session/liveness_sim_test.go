@@ -26,6 +26,10 @@ func (identified) ReadLog(context.Context, api.LogRequest, func(api.LogChunk) er
 	return model.ErrUnavailable
 }
 
+func (identified) CheckDirectory(context.Context, wire.DirectoryRequest) (bool, error) {
+	return false, model.ErrUnavailable
+}
+
 // A worker that responds to probes but opens no session is DEAD only after
 // worker_unreachable_timeout, regardless of its incarnation.
 func TestProbe_WorkerWithoutSessionTimesOut(t *testing.T) {

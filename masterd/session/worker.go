@@ -91,9 +91,6 @@ func (s *workerSession) serve(ctx context.Context) error {
 	}
 	release = sync.OnceFunc(release)
 	defer release()
-	if err := s.checkNotDelayed(); err != nil {
-		return err
-	}
 	if reregister, err := s.register(ctx); err != nil {
 		return err
 	} else if reregister != "" {
@@ -157,18 +154,18 @@ func (s *workerSession) admit() error {
 	return nil
 }
 
-// checkNotDelayed rejects a delayed Hello, whose inventory may omit executors launched in a later session.
-func (s *workerSession) checkNotDelayed() error {
-	w, known := s.m.View().Worker(s.hello.Worker)
-	if known && w.Incarnation == s.hello.Incarnation && w.ReportSeq > s.hello.ReportSeq {
-		return fmt.Errorf("%w: stale Hello from worker %s predates report %d", model.ErrUnavailable, w.ID, w.ReportSeq)
-	}
-	return nil
-}
-
 // register commits the Hello. A non-empty reregister is the reason why the worker must reconnect
-// with a new incarnation.
+// with a new incarnation. It rejects a delayed Hello, whose inventory may omit executors launched in a later session.
 func (s *workerSession) register(ctx context.Context) (reregister string, err error) {
+	if w, known := s.m.View().Worker(s.hello.Worker); known && w.Incarnation == s.hello.Incarnation {
+		switch {
+		case !samePlace(&s.hello, w): // a copy has counted its starts and reports on its own
+			return fmt.Sprintf("incarnation %d belongs to the worker at %s", w.Incarnation, w.Offer.GRPCAddr), nil
+		case w.ReportSeq > s.hello.ReportSeq:
+			return "", fmt.Errorf("%w: stale Hello from worker %s predates report %d",
+				model.ErrUnavailable, w.ID, w.ReportSeq)
+		}
+	}
 	cmd := command.RegisterWorker(s.hello)
 	cmd.GetRegisterWorker().Certificate = auth.CertificateOf(ctx)
 	err = command.Commit(ctx, s.m.Node, cmd)
