@@ -67,7 +67,8 @@ func TestSparkDeployment_SQLFile(t *testing.T) {
 			"parse":    {"", "SELECT 1;\nSELEC 2\nFROM t;\nSELECT 3;", `: \[PARSE_SYNTAX_ERROR\] Syntax error at or near 'SELEC'`},
 			"task":     {"", "SELECT raise_error('boom ' || id) FROM range(0, 1, 1, 1);", `boom 0`},
 			"variable": {"", "SELECT '${day}';", `variable.sql uses \$\{day\}, which is not defined: add --hivevar day=VALUE`},
-			"latin":    {"", "SELECT '\xfc';", `latin.sql is not UTF-8`},
+			"latin":    {"", "SELECT '\xfc';", `latin.sql is not UTF-8 in line 1`},
+			"wide":     {"", "\xff\xfe$\x00{\x00d\x00}\x00", `wide.sql uses \$\{d\}`},
 			"stock":    {stock, "SELECT * FROM missing${day};", "TABLE_OR_VIEW_NOT_FOUND.* `missing` cannot be found"},
 		} {
 			file := fmt.Sprintf("%s/%s.sql", r.shared, name)

@@ -9,6 +9,7 @@ import java.io.File;
 import java.io.IOException;
 import java.net.URI;
 import java.nio.file.Files;
+import java.util.List;
 import org.apache.spark.SparkConf;
 import org.apache.spark.deploy.SparkSubmit;
 import org.apache.spark.deploy.SparkSubmitArguments;
@@ -24,6 +25,13 @@ import scala.Tuple4;
 final class ClusterSubmit extends SparkSubmit {
   /** Holds the downloads that must not appear in the working directory. */
   static final String DOWNLOADS = ".hearth-downloads";
+
+  /** The URIs that spark.files gets only after SparkSubmit has expanded its globs. */
+  private final List<String> misreadFiles;
+
+  ClusterSubmit(List<String> misreadFiles) {
+    this.misreadFiles = misreadFiles;
+  }
 
   @Override
   @SuppressWarnings({"rawtypes", "unchecked"}) // the type arguments include Scala's Seq
@@ -41,6 +49,10 @@ final class ClusterSubmit extends SparkSubmit {
     conf.set("spark.submit.deployMode", "cluster");
     if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
       conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
+    }
+    for (String file : misreadFiles) {
+      String others = conf.get(SentFiles.PROPERTY, "");
+      conf.set(SentFiles.PROPERTY, others.isEmpty() ? file : others + "," + file);
     }
     File project = new File(".hearth-project.zip"); // see package projectzip
     if (project.exists()) {
@@ -70,7 +82,7 @@ final class ClusterSubmit extends SparkSubmit {
     try {
       if (!args.isPython() && !args.isR() && !location.equals("spark-internal")) {
         args.primaryResource_$eq(
-            fetch(Utils.resolveURI(location), new File(""), conf).toURI().toString());
+            SentFiles.uriOf(fetch(Utils.resolveURI(location), new File(""), conf)));
       }
       if (args.archives() == null || args.archives().isEmpty()) {
         return;

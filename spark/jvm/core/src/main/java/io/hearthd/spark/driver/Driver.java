@@ -24,10 +24,12 @@ public final class Driver {
    * "prepare" only fills the working directory, for a JVM that needs the files on its class path.
    */
   public static void main(String[] args) throws IOException {
-    String[] submitArgs = withProperties(args[1], Arrays.asList(args).subList(2, args.length));
+    Properties properties = load(args[1]);
+    List<String> misreadFiles = SentFiles.takeMisread(properties);
+    String[] submitArgs = withProperties(properties, Arrays.asList(args).subList(2, args.length));
     chooseIvyHome();
     requireShims();
-    ClusterSubmit driver = new ClusterSubmit();
+    ClusterSubmit driver = new ClusterSubmit(misreadFiles);
     if (args[0].equals("prepare")) {
       ClusterSubmit.prepareDirectory(driver.parseArguments(submitArgs));
       System.exit(0); // a file system may have started threads
@@ -81,8 +83,7 @@ public final class Driver {
     }
   }
 
-  /** Passes the properties as options, because Spark trims the values in a properties file. */
-  private static String[] withProperties(String file, List<String> rest) throws IOException {
+  private static Properties load(String file) throws IOException {
     Properties properties = new Properties();
     // The worker removes the second file when the driver exits. See model.EnvSecretProperties.
     for (String name : new String[] {file, System.getenv("HEARTH_SECRET_PROPERTIES")}) {
@@ -92,12 +93,24 @@ public final class Driver {
         }
       }
     }
+    return properties;
+  }
+
+  /** Passes the properties as options, because Spark trims the values in a properties file. */
+  private static String[] withProperties(Properties properties, List<String> rest) {
     List<String> args = new ArrayList<>();
     for (Object key : properties.keySet()) {
       args.add("--conf");
       args.add(key + "=" + properties.get(key));
     }
+    int application = args.size();
     args.addAll(rest);
+    while (application < args.size() && args.get(application).startsWith("--")) {
+      application += 2;
+    }
+    if (application < args.size()) {
+      args.set(application, SentFiles.protect(args.get(application)));
+    }
     return args.toArray(new String[0]);
   }
 }

@@ -1,14 +1,18 @@
 package io.hearthd.spark.driver;
 
+import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.shim.Shims;
+import java.io.CharConversionException;
 import java.io.File;
 import java.io.IOException;
 import java.lang.reflect.InvocationTargetException;
 import java.net.URI;
-import java.nio.charset.CharacterCodingException;
+import java.nio.ByteBuffer;
+import java.nio.CharBuffer;
+import java.nio.charset.CharsetDecoder;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -61,9 +65,9 @@ public final class SqlFile {
 
   /** Returns a local copy of a file that spark-sql can run. It exits if there is none. */
   private static Path prepare(String location, SparkConf conf, SqlCheck check) throws IOException {
-    URI uri = Utils.resolveURI(location);
+    URI uri = Utils.resolveURI(SentFiles.protect(location));
     String name = new File(uri.getPath()).getName();
-    Path copy = Files.createTempDirectory("sql").resolve(name);
+    Path copy = Files.createTempDirectory("sql").resolve("copy.sql"); // Hadoop rejects some names
     try {
       if (uri.getScheme().matches("file|local")) {
         Files.write(copy, Files.readAllBytes(new File(uri.getPath()).toPath()));
@@ -77,18 +81,38 @@ public final class SqlFile {
       return copy;
     }
     try {
-      String text = String.join("\n", Files.readAllLines(copy, UTF_8));
-      text = text.replaceFirst("^\uFEFF", ""); // Spark's parser rejects a byte order mark
+      String text = decode(Files.readAllBytes(copy));
       String problem = check.problemIn(text);
       if (problem != null) {
         fail(name + " " + problem);
       }
       Files.delete(copy); // Spark makes its downloads read-only
       Files.write(copy, text.getBytes(UTF_8));
-    } catch (CharacterCodingException e) {
-      fail(name + " is not UTF-8, so Spark would change its text: save it as UTF-8");
+    } catch (CharConversionException e) {
+      fail(name + " " + e.getMessage() + ", so Spark would change its text: save it as UTF-8");
     }
     return copy;
+  }
+
+  /**
+   * Follows a byte order mark, and otherwise requires UTF-8, like the Go package usertext. The
+   * driver must do that itself, because the file may be a URL, or part of a job that was stored
+   * long ago.
+   */
+  static String decode(byte[] data) throws CharConversionException {
+    boolean marksUtf16 =
+        data.length > 0 && (data[0] & 0xFE) == 0xFE; // FE and FF are never in UTF-8
+    CharsetDecoder decoder = (marksUtf16 ? UTF_16 : UTF_8).newDecoder();
+    CharBuffer decoded = CharBuffer.allocate(data.length);
+    boolean failed = decoder.decode(ByteBuffer.wrap(data), decoded, true).isError();
+    String text = decoded.flip().toString().replaceAll("\r\n?", "\n");
+    if (failed
+        || text.startsWith("\0")
+        || text.startsWith("\0", 1)) { // as in UTF-16 without a mark
+      int line = failed ? text.split("\n", -1).length : 1;
+      throw new CharConversionException("is not UTF-8 in line " + line);
+    }
+    return text.replaceAll("(?m)^\uFEFF", "").replaceFirst("\n\\z", "");
   }
 
   /** The worker reports this line as the reason. */
