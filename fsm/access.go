@@ -35,8 +35,8 @@ func (t *tx) createToken(c *replogv1.Command, p *replogv1.CreateToken) Result {
 	if _, ok := t.tokens.get([]byte(tok.ID)); ok {
 		return reject(model.RejectTokenExists, "%s already exists", tok.ID)
 	}
-	if t.tokens.n >= model.MaxTokens && !t.dropExpired() {
-		return reject(model.RejectTooMany, "token limit of %d reached; revoke unused tokens", model.MaxTokens)
+	if t.tokens.n >= t.maxTokens() && !t.dropExpired() {
+		return reject(model.RejectTooMany, "token limit of %d reached; revoke unused tokens", t.maxTokens())
 	}
 	t.claimUID(tok.Name)
 	t.tokens.insert([]byte(tok.ID), tok)

@@ -39,7 +39,7 @@ func (t *tx) signIn(c *replogv1.Command, p *replogv1.SignIn) Result {
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	settings = settings.WithIdentities(t.answered(identity, role, len(groupChanges) > 0))
-	if res, ok := checkSettings(&settings); !ok {
+	if res, ok := t.checkSettings(&settings); !ok {
 		return res
 	}
 	person := &replogv1.Command{Principal: identity.User, From: p.GetFrom(), Wall: c.GetWall()}
@@ -256,7 +256,7 @@ func (t *tx) makeRoomForSignIn(user string) (Result, bool) {
 	case left >= model.MaxSignOnTokens:
 		return reject(model.RejectTooMany, "running Spark applications use all %d tokens of %s: stop one of them",
 			left, user), false
-	case t.tokens.n >= model.MaxTokens-model.ReservedTokens && !t.dropExpired():
+	case t.tokens.n >= t.maxTokens()-model.ReservedTokens && !t.dropExpired():
 		return reject(model.RejectTooMany, "the cluster has %d tokens, which is the limit for single sign-on: "+
 			"ask an operator to revoke unused tokens", t.tokens.n), false
 	}
@@ -291,7 +291,7 @@ func (t *tx) linkUser(c *replogv1.Command, p *replogv1.LinkUser) Result {
 		identity.Linked = true
 	}
 	settings := t.meta.settings.WithIdentities(identity)
-	if res, ok := checkSettings(&settings); !ok {
+	if res, ok := t.checkSettings(&settings); !ok {
 		return res
 	}
 	if res, ok := t.checkUID(identity.User); !ok {

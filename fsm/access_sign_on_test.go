@@ -129,10 +129,10 @@ func TestCheckSettings_LeavesRoomForAnyAnswer(t *testing.T) {
 		return &s
 	}
 	tooLong := sort.Search(maxSettingsBytes, func(padding int) bool {
-		_, ok := checkSettings(settings(padding, model.Identity{Role: model.RoleOperator, ConfirmedWall: startWall, ChangeIndex: 1}))
+		_, ok := new(tx).checkSettings(settings(padding, model.Identity{Role: model.RoleOperator, ConfirmedWall: startWall, ChangeIndex: 1}))
 		return !ok
 	})
-	if res, ok := checkSettings(settings(tooLong-1, model.Identity{Role: model.RoleSubmitter, ConfirmedWall: startWall, ChangeIndex: 1 << 40})); !ok {
+	if res, ok := new(tx).checkSettings(settings(tooLong-1, model.Identity{Role: model.RoleSubmitter, ConfirmedWall: startWall, ChangeIndex: 1 << 40})); !ok {
 		t.Errorf("full settings refuse a demotion: %s", res.Text)
 	}
 }
@@ -214,11 +214,13 @@ func TestSignIn_BoundsTokens(t *testing.T) {
 	w.wantHolder("ann", "ann") // `hearth user renew` needs an operator's expired token
 
 	w.must(revokeToken(hashOf("ann")))
-	for i := 2; i < model.MaxTokens-model.ReservedTokens; i++ {
+	for i := 2; i < level1MaxTokens-model.ReservedTokens; i++ {
 		w.must(createToken(fmt.Sprint("service", i), model.RoleViewer, 0))
 	}
 	w.rejected(signIn("2", "bob", "bob"), model.RejectTooMany)
 	w.must(createToken("emergency", model.RoleOperator, 0))
+	w.must(raiseLevel(2))
+	w.must(signIn("2", "bob", "bob"))
 }
 
 func TestLinkUser_EndsTheEarlierPersonsSignIns(t *testing.T) {

@@ -82,12 +82,12 @@ func TestToken_RejectsInvalid(t *testing.T) {
 func TestToken_LimitEvictsExpired(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	for i := range model.MaxTokens {
+	for i := range level1MaxTokens {
 		life := int64(0)
 		if i < 3 {
 			life = 5000
 		}
-		w.f.check = i == model.MaxTokens-1
+		w.f.check = i == level1MaxTokens-1
 		w.must(createToken(fmt.Sprintf("n%d", i), model.RoleViewer, life))
 	}
 	app := regApp(sparkSpec())
@@ -97,7 +97,7 @@ func TestToken_LimitEvictsExpired(t *testing.T) {
 	w.after(5000).must(createToken("one-more", model.RoleViewer, 0))
 	n := 0
 	w.v().Tokens(func(*model.Token) bool { n++; return true })
-	if n != model.MaxTokens-1 {
+	if n != level1MaxTokens-1 {
 		t.Errorf("%d tokens are kept", n)
 	}
 }

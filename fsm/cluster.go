@@ -49,7 +49,7 @@ func (t *tx) initCluster(c *replogv1.InitCluster) Result {
 	if c.GetSettings() != nil {
 		settings = codec.SettingsFromProto(c.GetSettings())
 	}
-	if err := settings.Validate(); err != nil {
+	if err := t.validateSettings(&settings); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	t.meta.cluster, t.meta.settings, t.meta.ticketKey = id, &settings, c.GetTicketKey()
@@ -139,7 +139,7 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 			return reject(model.RejectInvalid, "%v", err)
 		}
 	}
-	if res, ok := checkSettings(&next); !ok {
+	if res, ok := t.checkSettings(&next); !ok {
 		return res
 	}
 	if res, ok := t.checkQueuesKept(&next); !ok {
@@ -165,8 +165,8 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 	return Result{}
 }
 
-func checkSettings(s *model.Settings) (Result, bool) {
-	if err := s.Validate(); err != nil {
+func (t *tx) checkSettings(s *model.Settings) (Result, bool) {
+	if err := t.validateSettings(s); err != nil {
 		return reject(model.RejectInvalid, "%v", err), false
 	}
 	if n := proto.Size(codec.SettingsToProto(withLargestIdentities(*s))); n > maxSettingsBytes {

@@ -25,7 +25,7 @@ const (
 
 func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	s := codec.SpecFromProto(p.GetSubmission())
-	if res, ok := checkSchedulable(c, s); !ok {
+	if res, ok := t.checkSchedulable(c, s); !ok {
 		return res
 	}
 	if p.GetCron() == "" || len(p.GetCron())+len(p.GetTimeZone()) > maxCronBytes {
@@ -70,11 +70,11 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	return Result{}
 }
 
-func checkSchedulable(c *replogv1.Command, s model.JobSpec) (Result, bool) {
+func (t *tx) checkSchedulable(c *replogv1.Command, s model.JobSpec) (Result, bool) {
 	if _, isDriver := callingAttempt(c); isDriver {
 		return reject(model.RejectNotOwner, "a driver's credential cannot schedule a job: use a token"), false
 	}
-	if err := s.ValidateRepeatable(); err != nil {
+	if err := cmp.Or(t.checkArgs(s.Command), s.ValidateRepeatable()); err != nil {
 		return reject(model.RejectInvalid, "%v", err), false
 	}
 	var problem string
@@ -308,7 +308,7 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 		return reject(model.RejectInvalid, "%s", p.GetRefusal())
 	}
 	s := codec.SpecFromProto(p.GetSubmission())
-	if res, ok := checkSchedulable(nil, s); !ok {
+	if res, ok := t.checkSchedulable(nil, s); !ok {
 		return res
 	}
 	if s.Name != key.Name {

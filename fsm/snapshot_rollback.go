@@ -101,7 +101,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	if err := keepUnlinked(&settings, v, backup); err != nil {
 		return nil, err
 	}
-	if res, ok := checkSettings(&settings); !ok {
+	if res, ok := t.checkSettings(&settings); !ok {
 		return nil, fmt.Errorf("%w: cannot add this cluster's groups to the backup: %w", model.ErrRejected, res.Err())
 	}
 	t.meta.settings = &settings

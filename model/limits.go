@@ -8,8 +8,10 @@ const (
 	MaxNameBytes = 256
 	// MaxSpecBytes bounds an application spec, including files.
 	MaxSpecBytes = 256 << 10
-	// MaxArgs bounds the number of arguments and of environment entries.
-	MaxArgs = 4096
+	// MaxArgs bounds the number of arguments. It is below the supervisor's limit, because workers may add some.
+	MaxArgs = 16_000
+	// MaxEnv bounds the number of environment entries.
+	MaxEnv = 4096
 	// MaxCores bounds cores in any request or offer.
 	MaxCores = 1 << 20
 	// MaxMemoryMiB bounds memory in any request or offer (64 TiB).
@@ -80,7 +82,7 @@ const (
 	// MaxAuditLines bounds the lines in one RecordAudit command.
 	MaxAuditLines = 64
 	// MaxTokens bounds the stored access tokens, including expired ones.
-	MaxTokens = 1024
+	MaxTokens = 4096
 	// MaxTokenNameBytes bounds the name of a token.
 	MaxTokenNameBytes = 64
 	// MaxGoneWorkers is the number of DEAD or LEFT workers retained for display.

@@ -17,7 +17,7 @@ const QueueDefault = "default"
 // Queue limits.
 const (
 	// MaxQueues bounds the configured queues.
-	MaxQueues = 64
+	MaxQueues = 256
 	// MaxQueueNameBytes bounds the name of a queue.
 	MaxQueueNameBytes = 64
 	// MaxQueueWeight bounds a weight; used cores times a weight must not

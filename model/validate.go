@@ -73,10 +73,31 @@ func (s JobSpec) Validate() error {
 	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert)
 	n += s.Spark.bytes() + s.OwnSettings.bytes() + s.bytes()
 	if n > MaxSpecBytes {
-		errs = append(errs, fmt.Errorf("%w: the spec is %d bytes including files; the limit is %d: "+
-			"use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))
+		errs = append(errs, fmt.Errorf("%w: the spec is %d bytes including files; the limit is %d: %s",
+			ErrTooLarge, n, MaxSpecBytes, s.howToShrink()))
 	}
 	return errors.Join(errs...)
+}
+
+const fewerArguments = "let the worker expand the pattern, as in sh -c 'gzip *.csv', or use `hearth run`"
+
+// howToShrink returns the advice for the largest part of a spec that is too large.
+func (s JobSpec) howToShrink() string {
+	advice, most := "use artifacts for large files", ProcessSpec{Files: s.Files, Artifacts: s.Artifacts}.bytes()
+	for _, part := range []struct {
+		spec   ProcessSpec
+		advice string
+	}{
+		{ProcessSpec{Command: Command{Argv: s.Command.Argv}}, "shorten the arguments: " + fewerArguments},
+		{ProcessSpec{Command: Command{Env: s.Command.Env}}, "move long environment variables into a file"},
+		{ProcessSpec{SparkProperties: s.SparkProperties}, "remove Spark properties, or move long values into a file"},
+		{ProcessSpec{Python: s.Python}, "shorten the Python requirements"},
+	} {
+		if n := part.spec.bytes(); n > most {
+			advice, most = part.advice, n
+		}
+	}
+	return advice
 }
 
 func (s JobSpec) validateDriver() (errs []error) {
@@ -232,9 +253,13 @@ func (p Profile) validate() []error {
 
 func (c Command) validate() []error {
 	var errs []error
-	if len(c.Argv) > MaxArgs || len(c.Env) > MaxArgs {
-		errs = append(errs, fmt.Errorf("%w: command: %d arguments and %d environment entries, the limit is %d each",
-			ErrInvalid, len(c.Argv), len(c.Env), MaxArgs))
+	if len(c.Argv) > MaxArgs {
+		errs = append(errs, fmt.Errorf("%w: command: %d arguments, the limit is %d: %s",
+			ErrInvalid, len(c.Argv), MaxArgs, fewerArguments))
+	}
+	if len(c.Env) > MaxEnv {
+		errs = append(errs, fmt.Errorf("%w: command: %d environment variables, the limit is %d",
+			ErrInvalid, len(c.Env), MaxEnv))
 	}
 	for _, a := range c.Argv {
 		if strings.ContainsRune(a, 0) {
@@ -317,7 +342,10 @@ func (o Offer) Validate() error {
 }
 
 // Validate checks settings; wraps ErrInvalid.
-func (s Settings) Validate() error {
+func (s Settings) Validate() error { return s.ValidateWithin(MaxQueues) }
+
+// ValidateWithin is Validate with another limit on the number of queues.
+func (s Settings) ValidateWithin(maxQueues int) error {
 	var errs []error
 	known := false
 	for _, p := range SelectionPolicies() {
@@ -357,11 +385,11 @@ func (s Settings) Validate() error {
 	}
 	errs = append(errs, s.validateHistoryServer(), s.validateGroups(),
 		s.validateIdentities(), s.validateSparkDefaults())
-	return errors.Join(append(errs, s.validateSharing()...)...)
+	return errors.Join(append(errs, s.validateSharing(maxQueues)...)...)
 }
 
 // validateSharing checks the policy, the queues and the limits of users.
-func (s Settings) validateSharing() (errs []error) {
+func (s Settings) validateSharing(maxQueues int) (errs []error) {
 	if s.Policy != PolicyFIFO && s.Policy != PolicyFair {
 		errs = append(errs, fmt.Errorf("%w: policy %q: must be %s or %s", ErrInvalid, s.Policy, PolicyFIFO, PolicyFair))
 	}
@@ -391,8 +419,8 @@ func (s Settings) validateSharing() (errs []error) {
 			errs = append(errs, fmt.Errorf("%w: users: %q: names must be unique and sorted", ErrInvalid, u.Name))
 		}
 	}
-	if len(s.Queues) > MaxQueues {
-		errs = append(errs, fmt.Errorf("%w: queues: %d, the limit is %d", ErrInvalid, len(s.Queues), MaxQueues))
+	if len(s.Queues) > maxQueues {
+		errs = append(errs, fmt.Errorf("%w: queues: %d, the limit is %d", ErrInvalid, len(s.Queues), maxQueues))
 	}
 	for i, q := range s.Queues {
 		errs = append(errs, q.Validate())
