@@ -18,7 +18,7 @@ import (
 // values.
 func (l *loader) file(src []byte, path string) {
 	if line, deep := tooDeep(src); deep {
-		l.bad(fmt.Sprintf("%s:%d", path, line), "", "", fmt.Sprintf("must not nest brackets deeper than %d", maxDepth))
+		l.bad(fmt.Sprintf("%s:%d", path, line), "", "", fmt.Sprintf("must not nest brackets or operators deeper than %d", maxDepth))
 		return
 	}
 	f, diags := hclsyntax.ParseConfig(src, path, hcl.Pos{Line: 1, Column: 1})
@@ -65,16 +65,21 @@ func (l *loader) section(path, name string, body *hclsyntax.Body) {
 func tooDeep(src []byte) (line int, deep bool) {
 	// The parser reports lexer errors later.
 	tokens, _ := hclsyntax.LexConfig(src, "", hcl.Pos{Line: 1, Column: 1})
-	depth := 0
+	depth, operators := 0, 0
 	for _, token := range tokens {
-		switch token.Type { //nolint:exhaustive // only brackets matter
+		switch token.Type { //nolint:exhaustive // only what nests matters
+		case hclsyntax.TokenMinus, hclsyntax.TokenBang, hclsyntax.TokenQuestion, hclsyntax.TokenPlus,
+			hclsyntax.TokenStar, hclsyntax.TokenSlash: // these nest without brackets
+			operators++
+		case hclsyntax.TokenEqual, hclsyntax.TokenComma:
+			operators = 0
 		case hclsyntax.TokenOBrace, hclsyntax.TokenOBrack, hclsyntax.TokenOParen,
 			hclsyntax.TokenTemplateInterp, hclsyntax.TokenTemplateControl:
 			depth++
 		case hclsyntax.TokenCBrace, hclsyntax.TokenCBrack, hclsyntax.TokenCParen, hclsyntax.TokenTemplateSeqEnd:
 			depth--
 		}
-		if depth > maxDepth {
+		if depth+operators > maxDepth {
 			return token.Range.Start.Line, true
 		}
 	}
@@ -99,6 +104,11 @@ func (l *loader) attributes(path, section string, body *hclsyntax.Body) {
 			continue
 		}
 		k := l.keys[i]
+		if !isConstant(attr.Expr) {
+			l.bad(source, k.field(), "", "must be text in quotes, a number below 2^64, true, false, "+
+				"or a list or object of those; loops, conditions and functions are not allowed")
+			continue
+		}
 		val, diags := attr.Expr.Value(nil)
 		if diags.HasErrors() {
 			l.bad(source, k.field(), "", diagnosis(diags[0]))
@@ -111,6 +121,54 @@ func (l *loader) attributes(path, section string, body *hclsyntax.Body) {
 		}
 		l.set(k, source, parts)
 	}
+}
+
+// isConstant reports whether the value of e is about as large as its text. A few nested loops, or the digits of
+// 1e999999999, would take any amount of time and memory.
+func isConstant(e hclsyntax.Expression) bool {
+	all := func(list ...hclsyntax.Expression) bool {
+		return !slices.ContainsFunc(list, func(e hclsyntax.Expression) bool { return !isConstant(e) })
+	}
+	switch e := e.(type) {
+	case *hclsyntax.LiteralValueExpr:
+		return e.Val.Type() != cty.Number || isNumber(e)
+	case *hclsyntax.ScopeTraversalExpr: // a name in an object, or a variable, which HCL reports well
+		return true
+	case *hclsyntax.TemplateExpr:
+		return all(e.Parts...)
+	case *hclsyntax.TemplateWrapExpr:
+		return isConstant(e.Wrapped)
+	case *hclsyntax.TupleConsExpr:
+		return all(e.Exprs...)
+	case *hclsyntax.ObjectConsExpr:
+		return !slices.ContainsFunc(e.Items, func(item hclsyntax.ObjectConsItem) bool {
+			return !all(item.KeyExpr, item.ValueExpr)
+		})
+	case *hclsyntax.ObjectConsKeyExpr:
+		return isConstant(e.Wrapped)
+	case *hclsyntax.ParenthesesExpr:
+		return isConstant(e.Expression)
+	}
+	return isNumber(e)
+}
+
+// isNumber reports whether e is a number of ordinary size, or arithmetic on such numbers, as in 64 * 1024.
+func isNumber(e hclsyntax.Expression) bool {
+	switch e := e.(type) {
+	case *hclsyntax.LiteralValueExpr:
+		if e.Val.Type() != cty.Number {
+			return false
+		}
+		exponent := e.Val.AsBigFloat().MantExp(nil)
+		return exponent >= -64 && exponent <= 64
+	case *hclsyntax.UnaryOpExpr:
+		return isNumber(e.Val)
+	case *hclsyntax.BinaryOpExpr:
+		return isNumber(e.LHS) && isNumber(e.RHS)
+	case *hclsyntax.ParenthesesExpr:
+		return isNumber(e.Expression)
+	}
+	return false
 }
 
 // texts converts an HCL value to the input of value.set, or returns the rule it violates.

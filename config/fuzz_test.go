@@ -66,3 +66,17 @@ func TestLoad_RejectsDeepNesting(t *testing.T) {
 		}
 	}
 }
+
+func TestLoad_EvaluatesOnlyConstants(t *testing.T) {
+	for expr, want := range map[string]string{
+		`"/a"`: "", `"/${"a"}"`: "", "<<E\n/a\nE": "", "(64 * 1024)": "",
+		`[for a in [1, 2] : a][0]`: "loops", `"%{for a in [1, 2]}x%{endfor}"`: "loops", `true ? "a" : "b"`: "conditions",
+		"1e99": "below 2^64", "1e-99": "below 2^64", `"${1e99}"`: "below 2^64", `"1e99" + 0`: "below 2^64",
+		`"${HOME}"`: "variables not allowed",
+	} {
+		_, _, err := loadMaster([]byte("data_dir = "+expr+"\n"), "a.hcl", nil, nil)
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: got %v, want %q", expr, err, want)
+		}
+	}
+}
