@@ -144,6 +144,7 @@ nav:
           - Scheduling: reference/scheduling.md
           - Notifications: reference/notifications.md
           - Security: reference/security.md
+          - Values and limits: reference/values.md
           - Compatibility: reference/compatibility.md
       - Glossary: reference/glossary.md
   - Internals:

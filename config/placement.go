@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -130,7 +129,7 @@ func ParseAmounts(list []string) (map[string]int, error) {
 	out := make(map[string]int, len(list))
 	for _, r := range list {
 		name, amount, ok := strings.Cut(r, "=")
-		n, err := strconv.Atoi(amount)
+		n, err := model.ParseInt(amount)
 		validAmount := err == nil && n >= 1 && n <= model.MaxAddresses
 		if !ok || name == "" || !validAmount {
 			return nil, fmt.Errorf("--resource %q: %w: want NAME=AMOUNT with an amount from 1 to %d",

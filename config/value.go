@@ -47,6 +47,7 @@ func stringValue(p *string) value {
 
 func enumValue(p *string, allowed ...string) value {
 	return scalarValue("string", func(s string) error {
+		s = model.ParseChoice(s, allowed...)
 		if !slices.Contains(allowed, s) {
 			return fmt.Errorf("must be one of %s", strings.Join(allowed, ", "))
 		}
@@ -57,9 +58,9 @@ func enumValue(p *string, allowed ...string) value {
 
 func boolValue(p *bool) value {
 	return scalarValue("bool", func(s string) error {
-		v, err := strconv.ParseBool(s)
+		v, err := model.ParseBool(s)
 		if err != nil {
-			return errors.New("must be true or false")
+			return err
 		}
 		*p = v
 		return nil
@@ -68,7 +69,7 @@ func boolValue(p *bool) value {
 
 func intValue(p *int, low, high int) value {
 	return scalarValue("int", func(s string) error {
-		v, err := strconv.Atoi(s)
+		v, err := model.ParseInt(s)
 		if err != nil || v < low || v > high {
 			return fmt.Errorf("must be an integer between %d and %d", low, high)
 		}

@@ -152,13 +152,13 @@ func Thousandths(share float64) (int, error) {
 	return int(milli), nil
 }
 
-// ParseShare parses a decimal fraction and returns it in thousandths.
+// ParseShare parses a fraction such as 0.25 or 25%, and returns it in thousandths.
 func ParseShare(text string) (int, error) {
-	share, err := strconv.ParseFloat(text, 64)
-	if err != nil {
-		return 0, fmt.Errorf("%w: share %q: must be a number between 0 (no limit) and 1", ErrInvalid, text)
+	number, isPercent := strings.CutSuffix(strings.TrimSpace(text), "%")
+	if percent, err := strconv.ParseFloat(strings.TrimSpace(number), 64); isPercent && err == nil {
+		return Thousandths(percent / 100)
 	}
-	return Thousandths(share)
+	return parseLoggedShare(strings.TrimSpace(text))
 }
 
 // FormatShare is the inverse of ParseShare.

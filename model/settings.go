@@ -141,6 +141,7 @@ var ErrUnknownSetting = errors.New("unknown setting")
 
 // Set parses value into the named setting, which may be a QueueSetting, a UserSetting, a GroupSetting
 // or a Spark property.
+// It reads the fixed syntax of the Raft log; use SetTyped for what a user has typed.
 // Errors wrap ErrInvalid or ErrUnknownSetting. Call Validate to check ranges.
 func (s *Settings) Set(name, value string) error {
 	var err error
@@ -157,7 +158,7 @@ func (s *Settings) Set(name, value string) error {
 		err = setInt(&s.MaxDrivers, value)
 	case SettingDriverShare:
 		var milli int
-		milli, err = ParseShare(value)
+		milli, err = parseLoggedShare(value)
 		if err == nil {
 			s.DriverShareMilli = milli
 		}
@@ -308,7 +309,7 @@ func setInt(p *int, value string) error {
 }
 
 func setMs(p *int64, value string) error {
-	d, err := ParseDuration(value)
+	d, err := parseLoggedDuration(value)
 	if err != nil {
 		return fmt.Errorf("%w: %q: %w", ErrInvalid, value, err)
 	}
@@ -317,7 +318,7 @@ func setMs(p *int64, value string) error {
 }
 
 func setMemory(p *int64, value string) error {
-	mib, err := ParseMemory(value)
+	mib, err := parseMemory(value, loggedUnits)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

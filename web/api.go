@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
@@ -90,7 +89,7 @@ func pageOf(r *http.Request) (api.Page, error) {
 			return api.Page{}, invalid("%s: not a parameter of this list; use page_size and page_token", name)
 		}
 	}
-	size, err := strconv.Atoi(cmp.Or(q.Get("page_size"), "0"))
+	size, err := model.ParseInt(cmp.Or(q.Get("page_size"), "0"))
 	if err != nil {
 		return api.Page{}, invalid("page_size %.64q: must be a number of rows", q.Get("page_size"))
 	}
@@ -162,7 +161,7 @@ func boolParameter(q url.Values, name string) (bool, error) {
 	if !q.Has(name) {
 		return false, nil
 	}
-	value, err := strconv.ParseBool(cmp.Or(q.Get(name), "true"))
+	value, err := model.ParseBool(cmp.Or(q.Get(name), "true"))
 	if err != nil {
 		return false, invalid("%s %.64q: must be true or false", name, q.Get(name))
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/hearthd/hearth/api"
 )
@@ -12,16 +11,11 @@ import (
 // v1Usage takes ?since=DURATION or ?since=DATE, ?by=COLUMNS and ?user=NAME, with the defaults of `hearth usage`.
 func (h *Handler) v1Usage(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	q := r.URL.Query()
-	req := api.UsageRequest{User: q.Get("user")}
-	since := cmp.Or(q.Get("since"), "30d")
-	day, err := time.Parse(time.DateOnly, since)
-	req.SinceMs = day.UnixMilli()
+	sinceMs, err := startOfPeriod(cmp.Or(q.Get("since"), "30d"), s.Taken)
 	if err != nil {
-		req.SinceMs, err = startOfPeriod(since, s.Taken)
+		return err
 	}
-	if err != nil {
-		return invalid("since %.64q: must be a duration such as 7d, or a date such as 2026-11-30", since)
-	}
+	req := api.UsageRequest{SinceMs: sinceMs, User: q.Get("user")}
 	if err := req.GroupBy(strings.Split(cmp.Or(q.Get("by"), "user"), ",")); err != nil {
 		return err
 	}

@@ -272,7 +272,7 @@ func TestHandler_ErrorStatus(t *testing.T) {
 		"/logs/app-20261130120000-0001/1/stdin": 400, "/logs/x/0/stdout": 404, "/logs/" + someApp + "/y/stdout": 400,
 		"/logs/app-20261130120000-0001/1/stdout?offset=x": 400,
 		"/v1" + someLog + "?limit=9999999999":             400, "/v1" + someLog + "?tail=1": 400,
-		"/v1" + someLog + "?follow=yes": 400, "/v1" + someLog + "?follow&limit=1": 400,
+		"/v1" + someLog + "?follow=maybe": 400, "/v1" + someLog + "?follow&limit=1": 400,
 		"/v1/jobs/none": 404, "/v1/jobs/none/why": 404, "/v1/nothing": 404,
 	} {
 		if w := request(h, http.MethodGet, target); w.Code != code {

@@ -113,11 +113,11 @@ func jobsRequestOf(q query, now time.Time) (api.JobsRequest, error) {
 
 // startOfPeriod returns the Unix time in ms that a page's parameter since stands for.
 func startOfPeriod(since string, now time.Time) (int64, error) {
-	length, err := model.ParseDuration(since)
-	if err != nil || length <= 0 {
-		return 0, invalid("since %q: must be a duration such as 12h or 7d", since)
+	start, err := model.ParseSince(since, now.UTC())
+	if err != nil {
+		return 0, invalid("since %.64q: %v", since, err)
 	}
-	return max(1, now.Add(-length).UnixMilli()), nil
+	return max(1, start.UnixMilli()), nil
 }
 
 // periodsWith returns the usual choices for the parameter since, and also one that the viewer has put in the URL.

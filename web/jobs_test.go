@@ -29,7 +29,7 @@ func TestJobsPage_HasTheFiltersOfTheCLI(t *testing.T) {
 	}
 	wants(t, get(t, h, "/jobs?state=failed&since=7d"), "<option selected>FAILED", `"7d" selected`)
 	wants(t, get(t, h, "/jobs?since=90m"), `"all" selected`, `"90m" selected`)
-	for _, query := range []string{"state=asleep", "since=yesterday", "since=-1h"} {
+	for _, query := range []string{"state=asleep", "since=soon", "since=-1h"} {
 		if code := request(h, http.MethodGet, "/jobs?"+query).Code; code != http.StatusBadRequest {
 			t.Errorf("%s: status %d, want 400", query, code)
 		}

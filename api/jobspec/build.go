@@ -101,7 +101,7 @@ func (b *builder) rejectIfSet(why string, fields ...protoreflect.Name) {
 
 // kind returns the kind of the job, and rejects the fields of the other kinds.
 func (b *builder) kind() model.Kind {
-	mode := cmp.Or(b.in.GetDeployMode(), "client")
+	mode := model.ParseChoice(cmp.Or(b.in.GetDeployMode(), "client"), "client", "cluster")
 	if mode != "client" && mode != "cluster" {
 		b.reject("deploy_mode", " %.64q: must be client or cluster", mode)
 		return ""
@@ -138,7 +138,7 @@ func (b *builder) process() model.ProcessSpec {
 		Require:       in.GetRequire(),
 		Secrets:       in.GetSecrets(),
 		EnforceMemory: in.GetEnforceMemory(),
-		Disconnect:    model.DisconnectPolicy(in.GetDisconnect()).Effective(),
+		Disconnect:    model.DisconnectPolicy(strings.ToLower(in.GetDisconnect())).Effective(),
 		Python:        model.NewPython(in.GetRequirements(), in.GetPython()),
 		Replace:       in.GetReplace(),
 		Notify:        in.GetNotify(),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -35,10 +37,14 @@ func (s *ClusterService) SetSettings(ctx context.Context, call rpc.CallInfo, val
 		return err
 	}
 	cmd := &replogv1.SetSettings{}
-	for name, value := range values {
+	values = sparkconf.Normalize(values)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		value, err := model.NormalizeSetting(name, values[name])
+		if err != nil {
+			return &model.RejectedError{Reason: model.RejectInvalid, Text: err.Error()}
+		}
 		cmd.Settings = append(cmd.Settings, &replogv1.Setting{Name: name, Value: value})
 	}
-	slices.SortFunc(cmd.Settings, func(a, b *replogv1.Setting) int { return strings.Compare(a.Name, b.Name) })
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SetSettings{SetSettings: cmd}})
 	return err
 }

@@ -21,8 +21,6 @@ import (
 const (
 	// oldestSeries is the first that includes the server and can authenticate its clients.
 	oldestSeries = "4.0"
-	// minHeapMiB is enforced by Spark's UnifiedMemoryManager.
-	minHeapMiB = 450
 	// initialExecutorsArg is the last argument of a server that starts with executors. Only masters read it.
 	initialExecutorsArg = "initial-executors"
 )
@@ -99,7 +97,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if version := all[submit.VersionProperty]; version == "" || release.Compare(version, oldestSeries) < 0 {
 		all[submit.VersionProperty] = usualSeries(site.Workers)
 	}
-	all = sparkconf.Merge(all, props, own)
+	all = sparkconf.Normalize(sparkconf.Merge(all, props, own))
 	version := all[submit.VersionProperty]
 	switch {
 	case version == "":
@@ -129,7 +127,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	if spec.Python != nil {
 		spec.Python.Connect = true
 	}
-	return spec, checkSize(&spec, all)
+	return spec, cmp.Or(sparkconf.CheckValues(own), checkSize(&spec, all))
 }
 
 // serverName returns a server's default name, given its submit.ProjectProperty. The project comes first, because
@@ -170,15 +168,7 @@ func checkSize(spec *model.JobSpec, props map[string]string) error {
 			"or no executor could start",
 			model.ErrInvalid, most, spec.ExecutorProfile.Cores)
 	}
-	name, heapMiB := "spark.driver.memory", spec.Profile.HeapMiB()
-	if spec.ExecutorProfile.HeapMiB() < heapMiB {
-		name, heapMiB = "spark.executor.memory", spec.ExecutorProfile.HeapMiB()
-	}
-	if heapMiB < minHeapMiB && props["spark.testing.reservedMemory"] == "" { // which changes the minimum
-		return fmt.Errorf("%w: %s=%s: Spark needs at least %dm; use a size such as 2g",
-			model.ErrInvalid, name, props[name], minHeapMiB)
-	}
-	return nil
+	return cmp.Or(sparkconf.CheckHeap(props, sizing.MemoryProperty), sparkconf.CheckHeap(props, "spark.driver.memory"))
 }
 
 // checkProperties rejects the properties that would have no effect, or must not be stored.

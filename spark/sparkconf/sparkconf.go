@@ -60,10 +60,11 @@ func Parse(data []byte) (map[string]string, error) {
 	if err != nil { // its text may quote a secret
 		return nil, errors.New("not a valid properties file; check its backslashes")
 	}
-	for key, value := range props {
-		props[key] = strings.TrimFunc(value, func(r rune) bool { return r <= ' ' && r != '\r' && r != '\n' })
+	trimmed := make(map[string]string, len(props))
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		trimmed[TrimName(key)] = trimValue(props[key])
 	}
-	return props, nil
+	return trimmed, nil
 }
 
 // Decode is the inverse of Encode. Unlike Parse, it keeps white space around values.

@@ -2,6 +2,7 @@ package submit
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -26,6 +28,25 @@ func (r Request) WithDefaults(defaults map[string]string) Request {
 	r.Properties = props
 	return r
 }
+
+// checkOwnValues checks what the submitter has just chosen, if r is from WithDefaults.
+func (r Request) checkOwnValues() error {
+	if r.own == nil {
+		return nil
+	}
+	errs := []error{sparkconf.CheckValues(r.own)}
+	if r.own[sizing.MemoryProperty] != "" {
+		errs = append(errs, sparkconf.CheckHeap(r.Properties, sizing.MemoryProperty))
+	}
+	// A program that creates no SparkContext can run with less, but not with the 4m of a forgotten unit.
+	if mib, _ := model.ParseMemory(r.own["spark.driver.memory"]); mib > 0 && mib < minJVMHeapMiB {
+		errs = append(errs, sparkconf.CheckHeap(r.Properties, "spark.driver.memory"))
+	}
+	return errors.Join(errs...)
+}
+
+// minJVMHeapMiB is about what spark-submit needs to reach the program.
+const minJVMHeapMiB = 32
 
 // ownSettings returns nil unless r is from WithDefaults.
 func (r Request) ownSettings() *model.OwnSettings {
@@ -122,6 +143,10 @@ func CheckDefaults(changes map[string]string) error {
 	if err := CheckNotForeign(props); err != nil {
 		return err
 	}
+	if size := len(sparkconf.Encode(props)); size > model.MaxSpecBytes/2 { // Spec would speak of a job
+		return fmt.Errorf("%w: the Spark defaults take %d bytes, and the limit is %d: remove some",
+			model.ErrTooLarge, size, model.MaxSparkDefaultsBytes)
+	}
 	_, err := Request{Resource: NoResource, Properties: props}.Spec([]string{"master:7077"})
-	return err
+	return cmp.Or(err, Request{Properties: props, own: props}.checkOwnValues())
 }

@@ -52,7 +52,7 @@ func equivalents() map[string][]string {
 // are added to Spark's own lists, as on YARN. Otherwise a setting that r already has takes precedence, and the foreign
 // property stays for Warning to report. Call it before WithDefaults and WithEnvForExecutors.
 func (r Request) Translate() Request {
-	r.Properties = maps.Clone(r.Properties)
+	r.Properties = sparkconf.Normalize(r.Properties)
 	r = r.withDriverVariables()
 	for _, key := range keysWhere(r.Properties, isForeign) {
 		if r.translateProperty(key) || r.hasVariableOf(key) {
@@ -129,7 +129,7 @@ func (r Request) hasVariableOf(key string) bool {
 // YARN forgets old failures, and a value from a shared file must not end the restarts of a supervised driver.
 func (r Request) translateAttempts() bool {
 	attempts, err := strconv.Atoi(r.property(attemptsProperty, ""))
-	supervised, _ := strconv.ParseBool(r.property("spark.driver.supervise", "")) // Spec reports an error
+	supervised, _ := model.ParseBool(r.property("spark.driver.supervise", "")) // Spec reports an error
 	forgets := r.property("spark.yarn.am.attemptFailuresValidityInterval", "") != ""
 	if err != nil || attempts < 1 || supervised || forgets {
 		return false

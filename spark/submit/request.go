@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/jvm"
+	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -114,6 +115,7 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	if _, set := r.Properties[TokenProperty]; set {
 		return model.JobSpec{}, fmt.Errorf("%w: %s: %w", model.ErrInvalid, TokenProperty, ErrTokenProperty)
 	}
+	r.Properties = sparkconf.Normalize(r.Properties)
 	file := path.Base(model.RedactURL(r.Resource))
 	name := cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, file)
 	spec := model.JobSpec{
@@ -132,11 +134,19 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 		checkNoCredentials(argv, props)); err != nil {
 		return model.JobSpec{}, err
 	}
+	if err := r.checkOwnValues(); err != nil {
+		return model.JobSpec{}, err
+	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
 	props["spark.submit.deployMode"] = "cluster"
 	// The workers' defaults must not contradict what is scheduled.
 	props["spark.driver.cores"] = strconv.Itoa(spec.Profile.Cores)
 	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.Profile.HeapMiB())
+	for _, key := range []string{sizing.CoresMaxProperty, InstancesProperty} {
+		if props[key] == "0" { // Spark means no limit by it, but spark-submit refuses it
+			delete(props, key)
+		}
+	}
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
 	spec.SparkProperties, spec.Files, spec.Artifacts = props, r.Files, r.Artifacts
 	if r.own != nil {
@@ -180,7 +190,7 @@ func (r Request) readSize(spec *model.JobSpec) error {
 		errs = append(errs, fmt.Errorf("%w: %s=%.64q: must be %s", model.ErrInvalid, key, r.Properties[key], rule))
 	}
 	count := func(key string, least int) int {
-		n, err := strconv.Atoi(r.property(key, "1"))
+		n, err := model.ParseInt(r.property(key, "1"))
 		if err != nil || n < least {
 			bad(key, fmt.Sprintf("a whole number, at least %d", least))
 		}
@@ -209,7 +219,7 @@ func (r Request) readSize(spec *model.JobSpec) error {
 	spec.ExecutorProfile = profile(executorPrefix)
 	count("spark.cores.max", 0) // the driver would fail only after it has started
 	var err error
-	spec.Supervise, err = strconv.ParseBool(r.property("spark.driver.supervise", "false"))
+	spec.Supervise, err = model.ParseBool(r.property("spark.driver.supervise", "false"))
 	if err != nil {
 		bad("spark.driver.supervise", "true or false")
 	}
@@ -250,7 +260,7 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 			return fmt.Errorf("%s: %w", RetryDelayProperty, err)
 		}
 	}
-	spec.Disconnect = model.DisconnectPolicy(r.property(DisconnectProperty, ""))
+	spec.Disconnect = model.DisconnectPolicy(strings.ToLower(r.property(DisconnectProperty, "")))
 	if !spec.Disconnect.Valid() {
 		return fmt.Errorf("%w: %s=%.64q: must be %s or %s",
 			model.ErrInvalid, DisconnectProperty, spec.Disconnect, model.DisconnectKeep, model.DisconnectSingleton)
@@ -260,7 +270,7 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 
 func (r Request) readRecurring(spec *model.JobSpec) (err error) {
 	spec.Notify = r.property(NotifyProperty, "")
-	spec.Replace, err = strconv.ParseBool(r.property(ReplaceProperty, "false"))
+	spec.Replace, err = model.ParseBool(r.property(ReplaceProperty, "false"))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %s=%.64q: must be true or false",

@@ -95,7 +95,7 @@ func TestConventions_DurationsAcceptDays(t *testing.T) {
 	namesDuration := regexp.MustCompile(`(^|-)(timeout|since|expires|deadline|delay|grace|runtime|retention|interval|window|after)$`)
 	count := 0
 	eachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
-		if f.Value.Type() != "duration" {
+		if kind := f.Value.Type(); kind != "duration" && kind != "time" {
 			if namesDuration.MatchString(f.Name) {
 				t.Errorf("%s --%s has the type %s: use cmdutil.DurationVar", cmd.CommandPath(), f.Name, f.Value.Type())
 			}

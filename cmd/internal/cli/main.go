@@ -107,6 +107,7 @@ To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
 	usageArgs(root)
 	acceptSynonyms(root)
+	cmdutil.UseTypedValues(root)
 	return root
 }
 

@@ -34,7 +34,7 @@ func TestOperatorCommands_MistakesNameTheFix(t *testing.T) {
 		"user add":                          "hearth user add ann",
 		"operator token create ann":         "--user",
 		"operator ca issue master m1":       "master/m1",
-		"operator audit --since 2026-11-30": "7d",
+		"operator audit --since 11/30/2026": "7d",
 	} {
 		code, stdout, stderr := runLine(t, strings.Fields(line)...)
 		if code != cmdutil.ExitUsage || stdout != "" || !strings.Contains(stderr, want) || strings.Contains(stderr, "hunter2") {

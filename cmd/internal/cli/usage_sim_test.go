@@ -34,10 +34,11 @@ func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
 		s.want("usage --by job -o csv", 0, "day,user,queue,job.id,job.name,job.state,", ",ann,default,"+id+",job,FINISHED,")
 		s.want("usage --by job,day", cmdutil.ExitUsage, "group by job alone")
 		s.want("usage --by user,day --since 1h -o csv", 0, ",core_hours.allocated,core_hours.unmeasured,", date(0)+`,"'=1,2",,,,,,,,,0.0`)
-		for _, bad := range []string{"--by host", "--since 1y", "-o xml"} {
+		for _, bad := range []string{"--by host", "--since 1/2/2027", "-o xml"} {
 			s.want("usage "+bad, cmdutil.ExitUsage, "must be")
 		}
-		s.want("usage --since -1d", cmdutil.ExitUsage, "must not be negative")
+		s.want("usage --since -1d", cmdutil.ExitUsage, "must not be in the future")
+		s.want("usage --since "+date(2), 0, "since "+date(2)+"T00:00:00Z")
 		if rows := runJSON[api.UsageView](s, "usage", "--by", "day,queue,user").Rows; len(rows) != 2 || rows[1].Queue != "default" {
 			t.Errorf("got rows %+v, want two in the default queue", rows)
 		}

@@ -103,7 +103,7 @@ func (t *Trace) settings(values map[string]string) (model.Settings, error) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if err := s.Set(name, values[name]); err != nil {
+		if err := s.SetTyped(name, values[name]); err != nil {
 			return s, err
 		}
 	}

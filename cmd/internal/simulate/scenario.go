@@ -165,7 +165,7 @@ func (f *fields) setting(s *model.Settings, field, name string) {
 			f.fail(field, "want a string, number or boolean, not %s", describe(elem))
 		}
 	}
-	if err := s.Set(name, strings.Join(parts, ",")); err != nil {
+	if err := s.SetTyped(name, strings.Join(parts, ",")); err != nil {
 		f.fail(field, "%v", err)
 	}
 }

@@ -3,7 +3,6 @@ package simulate
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
@@ -23,8 +22,8 @@ func ParseWorkerGroup(text string) (WorkerGroup, error) {
 	cores, memory, hasMemory := strings.Cut(size, "x")
 	g := WorkerGroup{MemoryMiB: model.MaxMemoryMiB} // so that only cores matter
 	var errs [3]error
-	g.Count, errs[0] = strconv.Atoi(count)
-	g.Cores, errs[1] = strconv.Atoi(cores)
+	g.Count, errs[0] = model.ParseInt(count)
+	g.Cores, errs[1] = model.ParseInt(cores)
 	if hasMemory {
 		g.MemoryMiB, errs[2] = model.ParseMemory(memory)
 	}

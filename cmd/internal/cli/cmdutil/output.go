@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
 )
 
 // Output formats of -o.
@@ -56,6 +57,7 @@ func (o *Output) choices() string {
 
 // Set implements pflag.Value.
 func (o *Output) Set(format string) error {
+	format = model.ParseChoice(format, o.formats...)
 	if !slices.Contains(o.formats, format) {
 		return errors.New("must be " + o.choices())
 	}

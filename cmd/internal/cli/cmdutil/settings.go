@@ -1,12 +1,12 @@
 package cmdutil
 
-import "strings"
+import "github.com/hearthd/hearth/spark/sparkconf"
 
 // ParseSettings splits NAME=VALUE arguments. A malformed or repeated one is a usage error.
 func ParseSettings(args []string) (map[string]string, error) {
 	values := make(map[string]string, len(args))
 	for _, a := range args {
-		name, value, ok := strings.Cut(a, "=")
+		name, value, ok := sparkconf.SplitAssignment(a)
 		if !ok || name == "" {
 			return nil, Usagef("setting %q: want NAME=VALUE", a)
 		}

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -77,11 +76,11 @@ The settings history_retention and history_max_records limit the history.`,
 		Args: cobra.NoArgs,
 	}
 	var req api.JobsRequest
-	var since time.Duration
+	var since cmdutil.Since
 	fs := cmd.Flags()
 	fs.BoolVarP(&req.All, "all", "a", false, "also list terminated jobs")
 	state := fs.String("state", "", "only jobs in this state: "+strings.ToLower(strings.Join(shownStates(), ", ")))
-	cmdutil.DurationVar(fs, &since, "since", 0, "only jobs that were active within this time, such as 12h or 7d")
+	fs.Var(&since, "since", "only jobs that were active since then, such as 12h, 7d or 2027-01-31")
 	fs.StringVar(&req.Name, "name", "", "only jobs whose name contains this text")
 	user := cmdutil.BindUser(cmd, "only jobs of this user")
 	fs.StringVar(&req.Queue, "queue", "", "only jobs in this queue")
@@ -99,9 +98,7 @@ The settings history_retention and history_max_records limit the history.`,
 			return nil, nil, cmdutil.Usagef("--limit %d: must not be negative", *limit)
 		}
 		req.User, req.State, req.PageSize = user.String(), model.JobState(strings.ToUpper(*state)), *limit
-		if since > 0 {
-			req.SinceMs = time.Now().Add(-since).UnixMilli()
-		}
+		req.SinceMs = since.Ms()
 		if !fs.Changed("limit") && req.IncludesTerminated() {
 			req.PageSize = historyLimit
 		}

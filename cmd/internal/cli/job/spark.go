@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -194,12 +194,15 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 	f.check(ps)
 	props := f.properties(cmd, s.Env, ps)
 	ps.add(addSecrets(props, f.secrets))
-	f.recurring.replace, _ = strconv.ParseBool(props[submit.ReplaceProperty]) // Request.Spec reports an error
+	f.recurring.replace, _ = model.ParseBool(props[submit.ReplaceProperty]) // Request.Spec reports an error
 	named := &jobspec.Request{Name: props["spark.app.name"], Replace: f.recurring.replace, Notify: f.recurring.notify}
 	ps.add(jobspec.CheckName(named, jobspec.AsFlag))
 	f.checkSchedule(named.GetName(), ps)
 	// A name from a properties file may be the default of many jobs.
-	setsName := func(conf string) bool { return strings.HasPrefix(conf, "spark.app.name=") }
+	setsName := func(conf string) bool {
+		name, _, _ := sparkconf.SplitAssignment(conf)
+		return name == "spark.app.name"
+	}
 	f.recurring.named = f.name != "" || slices.ContainsFunc(f.conf, setsName)
 	for _, name := range slices.Sorted(maps.Keys(ignoredSparkOptions())) {
 		if cmd.Flags().Changed(name) {

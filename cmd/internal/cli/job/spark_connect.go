@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -162,7 +163,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 			}
 		}
 		for _, entry := range conf {
-			key, value, ok := strings.Cut(entry, "=")
+			key, value, ok := sparkconf.SplitAssignment(entry)
 			if !ok {
 				return fmt.Errorf("--conf %q: want spark.KEY=VALUE", key)
 			}

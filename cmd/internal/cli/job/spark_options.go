@@ -128,7 +128,7 @@ func (v confValue) Set(value string) error {
 func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) map[string]string {
 	given := map[string]string{}
 	for _, conf := range f.conf {
-		key, value, ok := strings.Cut(conf, "=")
+		key, value, ok := sparkconf.SplitAssignment(conf)
 		if !ok {
 			ps.add(fmt.Errorf("--conf %q: want spark.KEY=VALUE", key))
 			continue
@@ -165,7 +165,7 @@ func checkClusterMode(given map[string]string) error {
 		errs = append(errs, fmt.Errorf("--master %q: remove it (or spark.master), because this command always submits "+
 			"to your Hearth cluster; to run the job elsewhere, use spark-submit", master))
 	}
-	if mode, ok := given[deployModeProperty]; ok && mode != deployCluster {
+	if mode, ok := given[deployModeProperty]; ok && model.ParseChoice(mode, deployCluster) != deployCluster {
 		errs = append(errs, fmt.Errorf("--deploy-mode %q: remove it (or %s), because the driver always runs on a "+
 			"worker, and you still get its output and exit code; if the driver needs this machine, "+
 			"use spark-submit for client mode, with the file of `hearth spark properties`", mode, deployModeProperty))

@@ -194,9 +194,10 @@ func updateProperties(
 	dropProject(props)
 	props = sparkconf.Merge(props, changes)
 	copied := submit.CopyDefaults(props, site.settings.SparkDefaults)
-	if err := sparkconf.CheckStock(props); err != nil {
+	if err := errors.Join(sparkconf.CheckStock(props), sparkconf.CheckValues(props)); err != nil {
 		return "", err
 	}
+	props = sparkconf.Normalize(props)
 	sized, size, err := site.executorDefaults(props, env)
 	if err != nil {
 		return "", err

@@ -1,12 +1,12 @@
 package job
 
 import (
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
 )
 
 // The properties that say whether spark-submit waits for a driver in cluster mode.
@@ -33,7 +33,7 @@ func (f *sparkFlags) chooseWait(cmd *cobra.Command, props map[string]string) {
 	delete(props, kubernetesWaitProperty)
 
 	chosen := f.detach || f.follow || cmd.Flags().Changed("wait")
-	supervised, _ := strconv.ParseBool(strings.TrimSpace(props["spark.driver.supervise"])) // Spec reports an error
+	supervised, _ := model.ParseBool(props["spark.driver.supervise"]) // Spec reports an error
 	switch {
 	case chosen, f.recurring.scheduled():
 	case supervised, f.out.Format == cmdutil.FormatJSON:

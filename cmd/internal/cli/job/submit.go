@@ -196,6 +196,7 @@ func (f *submitFlags) spec(
 
 // checkOwnFlags checks the flags that have no field in a jobspec.Request.
 func (f *submitFlags) checkOwnFlags(ps *problems) {
+	f.deployMode = model.ParseChoice(f.deployMode, deployClient, deployCluster)
 	if f.deployMode == deployClient && len(f.artifacts) > 0 {
 		ps.add(errors.New("--artifact: requires --deploy-mode cluster"))
 	}

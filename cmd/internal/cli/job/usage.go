@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +16,7 @@ import (
 // NewUsage returns the `hearth usage` command.
 func NewUsage(s cmdutil.Streams) *cobra.Command {
 	var by []string
-	var since time.Duration
+	since := cmdutil.Since{Text: "30d", UTC: true}
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Report the cores and memory that users, queues or jobs have used",
@@ -36,11 +35,11 @@ day that --since reaches.`, api.MaxUsageJobs),
 		Args:    cobra.NoArgs,
 	}
 	user := cmdutil.BindUser(cmd, "only the usage of this user")
-	cmdutil.DurationVar(cmd.Flags(), &since, "since", 30*model.Day, "how far back to sum, such as 12h or 7d")
+	cmd.Flags().Var(&since, "since", "how far back to sum, such as 7d or 2027-01-31")
 	cmd.Flags().StringSliceVar(&by, "by", []string{"user"},
 		"job, or columns to group by: user, queue or day, separated by commas")
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		req := api.UsageRequest{SinceMs: time.Now().Add(-since).UnixMilli(), User: user.String()}
+		req := api.UsageRequest{SinceMs: since.Ms(), User: user.String()}
 		if err := req.GroupBy(by); err != nil {
 			return nil, nil, cmdutil.Usagef("%v", err)
 		}

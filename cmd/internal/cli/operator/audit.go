@@ -33,7 +33,7 @@ type AuditView struct {
 type auditFlags struct {
 	cluster cmdutil.ClusterFlags
 	out     cmdutil.Output
-	since   time.Duration
+	since   cmdutil.Since
 	user    *cmdutil.UserFlag
 	job     string
 	limit   int
@@ -60,7 +60,7 @@ Every master writes each event to its own log too.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd, s) },
 	}
-	cmdutil.DurationVar(cmd.Flags(), &f.since, "since", 0, "only events within this duration, such as 2h or 7d")
+	cmd.Flags().Var(&f.since, "since", "only events since then, such as 2h, 7d or 2027-01-31")
 	f.user = cmdutil.BindUser(cmd, "only events of this user, master or worker")
 	cmd.Flags().StringVar(&f.job, "job", "", "only events about this job (ID or name) and its executors")
 	cmd.Flags().IntVar(&f.limit, "limit", defaultAuditLimit,
@@ -85,9 +85,7 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 		return err
 	}
 	req := api.AuditRequest{Principal: f.user.String(), App: job, Limit: f.limit}
-	if f.since > 0 {
-		req.SinceMs = time.Now().Add(-f.since).UnixMilli()
-	}
+	req.SinceMs = f.since.Ms()
 	resp, err := f.newest(cmd, c, req)
 	if err != nil {
 		return err

@@ -62,7 +62,7 @@ Existing files are never overwritten.`,
 		},
 	}
 	cmd.Flags().StringVar(&cluster, "cluster", "hearth", "cluster name; nodes reject certificates of other clusters")
-	cmdutil.DurationVar(cmd.Flags(), &lifetime, "expires", ca.DefaultCALifetime, "lifetime of the CA")
+	cmdutil.ExpiresVar(cmd.Flags(), &lifetime, ca.DefaultCALifetime, "lifetime or end date of the CA")
 	return cmd
 }
 
@@ -106,7 +106,7 @@ ROLE is master, worker or client, and NAME is that of the node or the user. Add 
 	bindCA(cmd, &dir)
 	cmd.Flags().StringSliceVar(&req.SANs, "san", nil, "host name or IP address of the node (repeatable)")
 	cmd.Flags().StringVar(&out, "out", "", "output directory (default: NAME)")
-	cmdutil.DurationVar(cmd.Flags(), &req.Lifetime, "expires", ca.DefaultLifetime, "lifetime of the certificate")
+	cmdutil.ExpiresVar(cmd.Flags(), &req.Lifetime, ca.DefaultLifetime, "lifetime or end date of the certificate")
 	return cmd
 }
 
@@ -145,7 +145,7 @@ Daemons load the new files within seconds, or immediately on SIGHUP.`,
 	}
 	bindCA(cmd, &dir)
 	cmd.Flags().StringSliceVar(&sans, "san", nil, "host name or IP address to add to each certificate (repeatable)")
-	cmdutil.DurationVar(cmd.Flags(), &lifetime, "expires", 0,
+	cmdutil.ExpiresVar(cmd.Flags(), &lifetime, 0,
 		"lifetime of the certificates (default: that of the current ones)")
 	return cmd
 }
@@ -185,7 +185,7 @@ all nodes have loaded them.
 				"and copy it to its machine", args[0], args[1])
 		},
 	}
-	cmdutil.DurationVar(cmd.Flags(), &lifetime, "expires", ca.DefaultCALifetime, "lifetime of the new CA")
+	cmdutil.ExpiresVar(cmd.Flags(), &lifetime, ca.DefaultCALifetime, "lifetime or end date of the new CA")
 	return cmd
 }
 

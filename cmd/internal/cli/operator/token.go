@@ -21,7 +21,7 @@ import (
 
 const (
 	defaultTokenLife = 30 * model.Day
-	expiresUsage     = "token lifetime, measured by the cluster clock; 0 never expires"
+	expiresUsage     = "token lifetime or end date, measured by the cluster clock; 0 never expires"
 )
 
 // TokensView is the output of `hearth operator token list -o json`.
@@ -82,7 +82,7 @@ stores its hash.`,
 	}
 	cmd.Flags().StringVar(&role, "role", "", "viewer, submitter or operator")
 	cmd.Flags().StringVar(&name, "user", "", "user name, which owns the token's jobs and appears in the audit log")
-	cmdutil.DurationVar(cmd.Flags(), &life, "expires", defaultTokenLife, expiresUsage)
+	cmdutil.ExpiresVar(cmd.Flags(), &life, defaultTokenLife, expiresUsage)
 	cmd.Flags().StringVar(&out, "out", "", "write the secret to this new file (mode 0600) instead of stdout")
 	samePerson := cmd.Flags().Bool("same-person", false,
 		"the token is for the person who has got this name from single sign-on")
@@ -106,7 +106,7 @@ stores its hash.`,
 
 // newToken validates the flags that describe a token, and generates its secret.
 func newToken(name, role string, life time.Duration) (req api.CreateTokenRequest, secret model.Secret, err error) {
-	r, err := model.ParseRole(role)
+	r, err := model.ParseRole(strings.ToLower(role))
 	if err != nil {
 		return req, "", cmdutil.Usagef("--role: %w", err)
 	}

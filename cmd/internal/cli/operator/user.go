@@ -163,7 +163,7 @@ type issueFlags struct {
 func (f *issueFlags) bind(cmd *cobra.Command, defaultRole string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.role, "role", "", "viewer, submitter or operator (default: "+defaultRole+")")
-	cmdutil.DurationVar(flags, &f.life, "expires", defaultTokenLife, expiresUsage)
+	cmdutil.ExpiresVar(flags, &f.life, defaultTokenLife, expiresUsage)
 	flags.StringVar(&f.out, "out", "", "new file to write (default: NAME.login)")
 	flags.StringVar(&f.connect, "connect", "",
 		"`HOST:PORT` of Spark Connect (default: as in your login, or port "+cmdutil.UsualConnectPort+" of a master)")

@@ -1,0 +1,101 @@
+package model
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file, ParseDuration, ParseMemory and ParseShare parse what users type, wherever they type it. The FSM must not
+// call them, because they may come to accept more; see NormalizeSetting. The errors here do not repeat the text.
+
+// ParseBool parses true or false, yes or no, on or off, 1 or 0, in any case.
+func ParseBool(text string) (bool, error) {
+	switch strings.ToLower(strings.TrimSpace(text)) {
+	case "true", "t", "yes", "y", "on", "1":
+		return true, nil
+	case "false", "f", "no", "n", "off", "0":
+		return false, nil
+	}
+	return false, errors.New("must be true or false")
+}
+
+// ParseInt parses a decimal number, in which leading zeros mean nothing. It also accepts 10_000, and 4.0, which is how
+// Python and spreadsheets write the result of a division.
+func ParseInt(text string) (int, error) {
+	whole, fraction, _ := strings.Cut(strings.TrimSpace(text), ".")
+	n, err := strconv.Atoi(strings.ReplaceAll(whole, "_", ""))
+	// In much of Europe, 1.000 is a thousand.
+	if isWhole := fraction == "" || fraction == "0"; err != nil || !isWhole {
+		return 0, errors.New("must be a whole number")
+	}
+	return n, nil
+}
+
+// ParseChoice returns the choice that equals text in any case, or else text, for the caller to reject.
+func ParseChoice[T ~string](text string, choices ...T) T {
+	for _, choice := range choices {
+		if strings.EqualFold(strings.TrimSpace(text), string(choice)) {
+			return choice
+		}
+	}
+	return T(text)
+}
+
+// ParseSince parses the start of a period that ends now: a duration, such as 7d or "2 hours ago", or a time as in
+// ParseExpiry.
+func ParseSince(text string, now time.Time) (time.Time, error) {
+	length, err := ParseDuration(strings.TrimSuffix(text, " ago"))
+	start := now.Add(-length)
+	if err != nil {
+		start, err = parseTime(text, now, err)
+	}
+	if err == nil && start.After(now) {
+		return time.Time{}, errors.New("must not be in the future")
+	}
+	return start, err
+}
+
+// ParseExpiry parses a lifetime that starts now: a duration, or the time at which it ends, such as 2027-01-31,
+// "2027-01-31 18:00" or 2027-01-31T18:00:00+01:00. A date means the start of that day. Without an offset, the time zone
+// is that of now.
+func ParseExpiry(text string, now time.Time) (time.Duration, error) {
+	life, err := ParseDuration(text)
+	if err == nil && life < 0 {
+		return 0, errors.New("must not be negative")
+	}
+	if err == nil {
+		return life, nil
+	}
+	end, err := parseTime(text, now, err)
+	if err == nil && !end.After(now) {
+		err = errors.New("must be in the future")
+	}
+	if err != nil {
+		return 0, err
+	}
+	return end.Sub(now), nil
+}
+
+// parseTime parses a text for which ParseDuration has returned durationErr.
+func parseTime(text string, now time.Time, durationErr error) (time.Time, error) {
+	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
+	if days, ok := map[string]int{"YESTERDAY": -1, "TODAY": 0, "TOMORROW": 1}[text]; ok {
+		return time.Date(now.Year(), now.Month(), now.Day()+days, 0, 0, 0, 0, now.Location()), nil
+	}
+	for _, date := range []string{"2006-1-2", "2006/1/2"} { // 1/2/2027 has two meanings
+		for _, clock := range []string{"", "T15:04", "T15:04:05", " 15:04", " 15:04:05"} {
+			for _, offset := range []string{"", "Z07:00", "Z0700", " Z07:00", " Z0700"} {
+				if at, err := time.ParseInLocation(date+clock+offset, text, now.Location()); err == nil {
+					return at, nil
+				}
+			}
+		}
+	}
+	if errors.Is(durationErr, errMonths) {
+		return time.Time{}, durationErr
+	}
+	return time.Time{}, errors.New(`must be a duration such as 12h or 7d, ` +
+		`or a date such as 2027-01-31 or "2027-01-31 18:00"`)
+}
