@@ -116,8 +116,7 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 		return model.JobSpec{}, fmt.Errorf("%w: %s: %w", model.ErrInvalid, TokenProperty, ErrTokenProperty)
 	}
 	r.Properties = sparkconf.Normalize(r.Properties)
-	file := path.Base(model.RedactURL(r.Resource))
-	name := cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, file)
+	name := cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, r.fileName())
 	spec := model.JobSpec{
 		Name:        model.PrintableName(name),
 		Named:       r.property("spark.app.name", "") != "" && !r.hasDefaultName(),

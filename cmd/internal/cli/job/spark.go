@@ -3,13 +3,8 @@ package job
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
-	"net/url"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -281,60 +276,6 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		_, err := req.Spec([]string{"localhost:7077"}) // validate before connecting
 		return err
 	})
-}
-
-// expandList splits a list of files and expands the globs that match local files. Like Spark, it
-// trims the entries and skips empty ones.
-func expandList(list string) []string {
-	var out []string
-	for entry := range strings.SplitSeq(list, ",") {
-		entry = strings.TrimSpace(entry)
-		pattern, _, _ := strings.Cut(entry, "#")
-		matches, _ := filepath.Glob(pattern) // a malformed pattern is a plain name
-		for _, match := range matches {
-			out = append(out, match+entry[len(pattern):])
-		}
-		if len(matches) == 0 && entry != "" {
-			out = append(out, entry)
-		}
-	}
-	return out
-}
-
-// locate turns an absolute path that does not exist on this host into a URL for the workers, where
-// Standalone would look for it.
-func locate(cmd *cobra.Command, location string) string {
-	path, _, _ := strings.Cut(location, "#")
-	if _, err := os.Stat(path); !filepath.IsAbs(path) || !errors.Is(err, os.ErrNotExist) {
-		return location
-	}
-	cmd.PrintErrf("hearth: %s does not exist on this host, so it must exist on the workers\n", path)
-	return "file:" + (&url.URL{Path: filepath.Clean(path)}).EscapedPath() + location[len(path):]
-}
-
-var urlScheme = regexp.MustCompile(`^[A-Za-z][\w+.-]*:/`)
-
-// ship adds a local file to the job and returns its location on the worker. It returns a URL unchanged.
-// A #suffix is the name to give the file. Only YARN implements that, except for the directory of an archive.
-func (f *sparkFlags) ship(what, location string, ps *problems) string {
-	if urlScheme.MatchString(location) {
-		return location
-	}
-	path, alias, _ := strings.Cut(location, "#")
-	name, suffix := filepath.Base(path), location[len(path):]
-	if alias != "" && what != "--archives" {
-		name, suffix = filepath.Clean(alias), ""
-	}
-	if what == "--py-files" && !slices.Contains([]string{".py", ".zip", ".egg", ".jar"}, filepath.Ext(name)) {
-		name = strings.TrimSuffix(name, filepath.Ext(path)) + filepath.Ext(path) // executors import only from those
-	}
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		ps.add(fmt.Errorf("%s %q: must be a regular file; for a local directory use --project, "+
-			"and for a remote one use a URL", what, path))
-	} else if err := f.local.add(path, name); err != nil {
-		ps.add(fmt.Errorf("%s %q: %w; for a remote file, use a URL such as file:/PATH", what, path, err))
-	}
-	return "./" + name + suffix
 }
 
 // sparkSpec completes req with the cluster's defaults, Spark installations and masters.

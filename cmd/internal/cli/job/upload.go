@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
@@ -42,7 +41,7 @@ func (l *localFiles) addFlags(list []string) error {
 
 // splitFileFlag splits PATH[:NAME].
 func splitFileFlag(value string) (path, name string) {
-	path, name, ok := strings.Cut(value, ":")
+	path, name, ok := cutAfterPath(value, ":")
 	if !ok {
 		name = filepath.Base(path)
 	}
