@@ -149,6 +149,9 @@ func (t *tx) initJob(j *model.Job) {
 	j.Profiles = map[int]model.Profile{model.ProfileDefault: spec.Profile}
 	j.Targets = map[int]int{model.ProfileDefault: target}
 	j.PythonLock, spec.PythonLock = spec.PythonLock, ""
+	if spec.Driver == "" { // otherwise it has its driver's zone, even if the setting has changed since
+		spec.TimeZone = cmp.Or(spec.TimeZone, t.meta.settings.TimeZone)
+	}
 	j.SubmittedWall, j.SubmittedTick, j.ChangeIndex = t.wall, t.tick, t.index
 	if spec.Kind == model.KindBatch {
 		j.Batch = &model.BatchProgress{}
