@@ -85,17 +85,17 @@ func (m *Manager) checkDeparted(ctx context.Context, hello *wire.WorkerHello, w 
 	if hello.Offer.GRPCAddr == w.Offer.GRPCAddr { // the host has rebooted
 		return nil
 	}
-	// During a planned restart the worker's port is closed, but its processes run.
-	if restarting(w, m.Node.ClusterTick()) {
-		if hello.BootID == w.BootID {
-			return nil
-		}
-		return errUndecided(w)
+	isRestarting := restarting(w, m.Node.ClusterTick())
+	if isRestarting && hello.BootID == w.BootID {
+		return nil
 	}
 	// The registered worker may be looking for a new leader, or be cut off with singletons that still run.
 	timeout := max(reconnectGrace, m.cfg.WorkerFailedTimeout, m.cfg.SingletonLease)
 	if silence, _ := m.silenceOf(w.ID); silence > timeout {
 		return nil
+	}
+	if isRestarting { // its port is closed, but its processes run
+		return errUndecided(w)
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialBackTimeout)
 	defer cancel()
