@@ -27,7 +27,7 @@ func (t *tx) checkUID(user string) (Result, bool) {
 // claimUID records a name that has passed checkUID.
 func (t *tx) claimUID(user string) {
 	key := uidKey(user)
-	if _, claimed := t.uids.get(key); !claimed {
+	if _, claimed := t.uids.get(key); !claimed && !t.meta.early {
 		t.uids.insert(key, &user)
 	}
 }

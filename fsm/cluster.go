@@ -169,7 +169,7 @@ func (t *tx) checkSettings(s *model.Settings) (Result, bool) {
 	if err := t.validateSettings(s); err != nil {
 		return reject(model.RejectInvalid, "%v", err), false
 	}
-	if n := proto.Size(codec.SettingsToProto(withLargestIdentities(*s))); n > maxSettingsBytes {
+	if n := proto.Size(codec.SettingsToProto(t.settingsToMeasure(*s))); n > maxSettingsBytes {
 		return reject(model.RejectTooMany, "the settings would take %d bytes, and the limit is %d: list fewer users",
 			n, maxSettingsBytes), false
 	}

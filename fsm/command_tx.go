@@ -179,10 +179,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		res = t.checkNotRemoved(c)
 	}
 	if res.Rejection == model.RejectNone {
-		res = t.checkNotRevoked(c)
-	}
-	if res.Rejection == model.RejectNone {
-		res = t.dispatch(c)
+		res = t.execute(c)
 	}
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
@@ -194,6 +191,17 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		t.expireNamedJobs()
 	}
 	return res
+}
+
+// execute runs the handler of a command under the rules of its log entry.
+func (t *tx) execute(c *replogv1.Command) Result {
+	if t.meta.early {
+		return t.executeEarly(c)
+	}
+	if res := t.checkNotRevoked(c); res.Rejection != model.RejectNone {
+		return res
+	}
+	return t.dispatch(c)
 }
 
 func checkEnvelope(c *replogv1.Command) error {

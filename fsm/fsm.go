@@ -18,6 +18,9 @@ const MaxEntryBytes = 1 << 20
 // stop.
 var ErrBroken = errors.New("replicated state is corrupt or incompatible")
 
+// ErrVersion means that stored data has passed its checksum, but that this version cannot read it.
+var ErrVersion = errors.New("written by a version of Hearth that this one cannot read")
+
 // FSM holds the replicated state. Apply and Restore must be called by one
 // goroutine at a time (Raft's apply thread); View and Snapshot are safe from
 // anywhere and never block.
@@ -107,12 +110,14 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 	if index <= cur.index {
 		return Outcome{}, fmt.Errorf("%w: entry %d after entry %d", ErrBroken, index, cur.index)
 	}
-	cmds, err := decodeBatch(entry)
+	batch, err := decodeBatch(entry)
 	if err != nil {
 		return Outcome{}, fmt.Errorf("apply entry %d: %w", index, err)
 	}
 	f.batch++
 	t := begin(cur, index, f.batch)
+	t.selectRules(batch.GetEarly())
+	cmds := batch.GetCommands()
 	t.expect(len(cmds))
 	out := Outcome{Results: make([]Result, len(cmds))}
 	for i, c := range cmds {
@@ -134,7 +139,7 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 func (f *FSM) View() *View { return &View{s: f.cur.Load()} }
 
 // decodeBatch decodes an entry and checks that all commands are known before any is applied.
-func decodeBatch(entry []byte) ([]*replogv1.Command, error) {
+func decodeBatch(entry []byte) (*replogv1.Batch, error) {
 	var b replogv1.Batch
 	if err := proto.Unmarshal(entry, &b); err != nil {
 		return nil, fmt.Errorf("%w: decode batch of %d bytes: %w", ErrBroken, len(entry), err)
@@ -148,7 +153,7 @@ func decodeBatch(entry []byte) ([]*replogv1.Command, error) {
 			return nil, fmt.Errorf("%w: %w", ErrBroken, err)
 		}
 	}
-	return b.GetCommands(), nil
+	return &b, nil
 }
 
 // EncodeBatch encodes commands as one log entry. It fails with ErrTooLarge

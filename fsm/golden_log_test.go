@@ -23,8 +23,7 @@ var (
 	goldenHashes = filepath.Join("testdata", "log", "hashes.txt")
 )
 
-// Masters of different versions apply the same log, so a change of outcome needs a feature level. Before
-// the first release, delete the hash file and run with -update instead.
+// Masters of different versions apply the same log, so a change of outcome needs a feature level.
 func TestApply_GoldenLog(t *testing.T) { // not parallel: it writes the files that the next test reads
 	if _, err := os.Stat(goldenLog); err != nil {
 		writeMissing(t, goldenLog, append(randomLog(t), scriptedLog(t)...))

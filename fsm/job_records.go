@@ -112,6 +112,19 @@ func (t *tx) writableJob(row uint64) *model.Job {
 	return j
 }
 
+// replaceSpec is for converters. No command changes the spec of a job, so no index may depend on what differs.
+func (t *tx) replaceSpec(j *model.Job, spec model.JobSpec) {
+	changeIndex := j.ChangeIndex // a conversion is not an event in the job's life
+	j = t.editJob(j)
+	j.Spec, j.ChangeIndex = spec, changeIndex
+	own, _ := t.jobs.now().Get(string(jobKey(j)))
+	t.jobs.fix(own, t.hasher.spec(j))
+	if charge, active := t.active.get(ownerOfJob(j), activeJobKey(j)); active {
+		charge.value.specBytes = model.SizeOf(&j.Spec)
+		t.active.put(ownerOfJob(j), activeJobKey(j), charge.value, charge.bytes) // chargeJob updates the total
+	}
+}
+
 // addJob inserts a new job, or one from a snapshot.
 func (t *tx) addJob(j *model.Job) {
 	t.jobs.fix(t.jobs.insert(jobKey(j), j), t.hasher.spec(j))

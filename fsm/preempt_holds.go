@@ -70,7 +70,7 @@ func (t *tx) addHolds(j *model.Job, holds ...model.Hold) {
 }
 
 func (t *tx) holdLifetimeMs() int64 {
-	return t.meta.settings.PreemptGraceMs + t.meta.settings.KillGraceMs + model.HoldSlackMs
+	return t.meta.settings.PreemptGraceMs + t.meta.settings.KillGraceMs + t.holdSlackMs()
 }
 
 // claimTick returns when a hold was claimed. It is approximate if a grace has been changed since.
@@ -216,7 +216,7 @@ func (t *tx) room(id model.WorkerID) model.Amount {
 func (t *tx) roomToOverbook(id model.WorkerID) model.Amount {
 	w, _ := t.findWorker(id)
 	room := t.room(id)
-	room.Cores += w.Offer.MaxBookedCores() - w.Offer.Cores
+	room.Cores += t.overbookableCores(w)
 	return room
 }
 
@@ -253,7 +253,7 @@ func withHolds(holds, victims amounts, w *model.Worker, used model.Usage) model.
 func (t *tx) usedFor(w *model.Worker, hasHold bool) model.Usage {
 	if hasHold {
 		used := t.usedOn(w.ID)
-		used.Cores -= w.Offer.MaxBookedCores() - w.Offer.Cores
+		used.Cores -= t.overbookableCores(w)
 		return used
 	}
 	return withHolds(t.holds.now(), t.victims.now(), w, t.usedOn(w.ID))

@@ -111,7 +111,7 @@ func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) (model.R
 		return model.RejectJobEnded, fmt.Sprintf("state is %s", a.State)
 	case !known:
 		return model.RejectInvalid, fmt.Sprintf("unknown profile %d", p.Profile)
-	case !coresMatch(p.Cores, prof) || p.MemoryMiB != prof.WithCores(p.Cores).MemoryMiB:
+	case !coresMatch(p.Cores, prof) || p.MemoryMiB != t.executorMemoryMiB(prof, p.Cores):
 		return model.RejectInvalid, fmt.Sprintf("%d cores and %d MiB do not match profile %d",
 			p.Cores, p.MemoryMiB, p.Profile)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:

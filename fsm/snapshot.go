@@ -203,5 +203,5 @@ func (f *frameWriter) executor(e *model.Executor) bool {
 	return f.record(&replogv1.SnapshotRecord{Kind: kind})
 }
 
-// ErrSnapshot means that a snapshot is corrupt, truncated or in an unsupported format.
+// ErrSnapshot means that a snapshot is corrupt or truncated. If it is intact, the error also wraps ErrVersion.
 var ErrSnapshot = errors.New("unusable snapshot")

@@ -29,21 +29,39 @@ func (f *FSM) Restore(r io.Reader) error {
 	return nil
 }
 
-// ReadSnapshot opens a snapshot without an FSM, with the same checks.
+// ReadSnapshot opens a snapshot without an FSM, with the same checks. The records are in the current form.
 func ReadSnapshot(r io.Reader) (*View, error) {
 	s, err := readSnapshot(r, 0)
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
 	}
-	return &View{s: s}, nil
+	return (&View{s: s}).Upgraded(), nil
 }
 
 func snapshotErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrSnapshot}, args...)...)
 }
 
+// readSnapshot tells corruption from another version by the checksum, which ends the file in every format. A master
+// verifies a state before it writes it, so an intact file that fails any other check follows other rules.
 func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	fr := &frameReader{r: bufio.NewReaderSize(r, 64<<10), sum: sha256.New()}
+	s, err := readFrames(fr, batch)
+	if !errors.Is(err, ErrSnapshot) {
+		return s, err
+	}
+	cause := strings.TrimPrefix(err.Error(), ErrSnapshot.Error()+": ")
+	if !fr.intact() {
+		return nil, snapshotErrorf("the file is corrupt or is not a snapshot: %s", cause)
+	}
+	return nil, snapshotErrorf("its checksum is valid, but it was %w (%s); %s", ErrVersion, cause, runThatVersion)
+}
+
+// runThatVersion is the fix for ErrVersion.
+const runThatVersion = "use the version that wrote it. This version reads the data of all earlier ones, " +
+	"back to commit 1b76cdd1"
+
+func readFrames(fr *frameReader, batch uint64) (*state, error) {
 	magic, err := fr.raw(len(snapshotMagic))
 	if err != nil {
 		return nil, err
@@ -75,8 +93,11 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	}
 	b.t.recountAllocated()
 	b.t.recountHolds()
+	b.t.meta.early = b.t.needsEarlyUpgrade()
 	s := b.t.commit()
-	if h := s.hash.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {
+	written := s.hash
+	written.add(b.retired)
+	if h := written.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {
 		return nil, snapshotErrorf("state hash mismatch: stored %x, computed %x", trailer.GetStateHash(), h)
 	}
 	if err := s.checkInvariants(); err != nil {
@@ -90,6 +111,8 @@ type frameReader struct {
 	r   *bufio.Reader
 	sum hash.Hash
 	buf bytes.Buffer
+	// verified is set once the checksum has matched.
+	verified bool
 }
 
 // raw reads n bytes, which are valid until the next read. The buffer grows as data arrives, so a
@@ -146,11 +169,33 @@ func (f *frameReader) checkEnd() error {
 	if _, err := f.r.ReadByte(); !errors.Is(err, io.EOF) {
 		return snapshotErrorf("trailing data after checksum")
 	}
+	f.verified = true
 	return nil
 }
 
+// intact reads the rest of the file without parsing it, and reports whether the checksum matches.
+func (f *frameReader) intact() bool {
+	for !f.verified {
+		rest, err := f.r.Peek(f.r.Size())
+		if len(rest) < sha256.Size {
+			return false
+		}
+		body := len(rest) - sha256.Size
+		f.sum.Write(rest[:body])
+		if err != nil {
+			return bytes.Equal(rest[body:], f.sum.Sum(nil))
+		}
+		_, _ = f.r.Discard(body) // it is buffered
+	}
+	return true
+}
+
 // builder reconstructs a state, including its indexes, from snapshot records.
-type builder struct{ t *tx }
+type builder struct {
+	t *tx
+	// retired is what the fields that this version drops have added to the stored state hash.
+	retired Hash
+}
 
 func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 	base := newState()
@@ -230,6 +275,7 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 	case *replogv1.SnapshotRecord_Token:
 		return b.addToken(k.Token)
 	case *replogv1.SnapshotRecord_Secret:
+		b.retired.add(retiredSecretFields(k.Secret))
 		return b.addSecret(codec.StoredSecretFromProto(k.Secret))
 	case *replogv1.SnapshotRecord_Removal:
 		return b.addRemoval(codec.RemovalFromProto(k.Removal))

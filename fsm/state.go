@@ -24,6 +24,7 @@ type meta struct {
 	lastGeneration   int64  // of the latest model.Removal
 	lastEvent        uint64 // number of the latest model.JobEvent
 	droppedEvents    uint64 // see View.DroppedEvents
+	early            bool   // see upgrade_early.go; it is neither hashed nor stored
 }
 
 // state is one immutable version of the replicated state. DESIGN.md explains the tables and the indexes.

@@ -108,8 +108,9 @@ func (t *tableTx[T]) insert(key []byte, rec *T) *entry[T] {
 	return own
 }
 
-// fix adds the hash of a newly inserted record's immutable part to the state hash.
+// fix sets the hash of the part of a writable record that commit does not hash again.
 func (t *tableTx[T]) fix(e *entry[T], sum Hash) {
+	t.total.sub(e.fixed)
 	e.fixed = sum
 	t.total.add(sum)
 }

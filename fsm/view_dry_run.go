@@ -12,7 +12,9 @@ const dryRunBatch = 1 << 63
 // DryRun returns the result that c would have as the next command. It applies c with the FSM's own handler, in
 // a transaction that it discards, so it changes neither the state nor c. It is safe for concurrent use.
 func (v *View) DryRun(c *replogv1.Command) Result {
-	res := begin(v.s, v.Index()+1, dryRunBatch).apply(proto.CloneOf(c))
+	t := begin(v.s, v.Index()+1, dryRunBatch)
+	t.selectRules(false)
+	res := t.apply(proto.CloneOf(c))
 	res.Remembered = res.Repeated && v.Applied(c)
 	return res
 }

@@ -213,6 +213,9 @@ func (m *Master) openVoters() error {
 }
 
 func (m *Master) openReplica() (err error) {
+	if err := raftnode.Upgrade(m.cfg.DataDir, m.id.ExcludeBaseLevel, m.log.Named("raft")); err != nil {
+		return err
+	}
 	m.node, err = raftnode.Open(raftnode.Config{
 		ID:                m.id.ID(),
 		DataDir:           m.cfg.DataDir,

@@ -60,7 +60,7 @@ func (n *Node) Restore(ctx context.Context, rewrite Rewrite) error {
 		if err := n.raft.Barrier(transport.RPCTimeout).Error(); err != nil {
 			return err
 		}
-		next, err := rewrite(n.fsm.View())
+		next, err := rewrite(n.fsm.View().Upgraded())
 		if err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func (r *recovery) Snapshot() (raft.FSMSnapshot, error) {
 	if r.failure != nil {
 		return nil, r.failure
 	}
-	next, err := r.rewrite(r.fsm.View())
+	next, err := r.rewrite(r.fsm.View().Upgraded())
 	if err != nil {
 		r.failure = err
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 	"sync"
 	"time"
 
@@ -49,6 +50,18 @@ type Log struct {
 	sync      func(*os.File) error
 }
 
+var versionedHeader = regexp.MustCompile(`^(.* )(\d+)\n`)
+
+// versions returns the numbers that end the header of the file content b, and f.Header. They are equal unless the two
+// headers differ in nothing else.
+func (f Format) versions(b []byte) (stored, own string) {
+	got, want := versionedHeader.FindSubmatch(b), versionedHeader.FindStringSubmatch(f.Header)
+	if got == nil || want == nil || string(got[1]) != want[1] {
+		return "", ""
+	}
+	return string(got[2]), want[2]
+}
+
 // Scan calls each for every payload in the file content b, stopping at the first error. It returns
 // the length of the valid prefix. The error wraps io.ErrUnexpectedEOF if the last record is torn.
 func Scan(b []byte, format Format, each func(payload []byte) error) (valid int, err error) {
@@ -83,6 +96,11 @@ func Read(path string, format Format, each func(payload []byte) error) (note str
 	}
 	if len(b) == 0 {
 		return "", nil
+	}
+	if stored, own := format.versions(b); stored != own {
+		// The header has no checksum, so this could also be a flipped bit.
+		return "", fmt.Errorf("%s has format %s, but this version of Hearth reads format %s: "+
+			"run the version that wrote it, or, if no other has run here, delete it", path, stored, own)
 	}
 	valid, err := Scan(b, format, each)
 	switch {

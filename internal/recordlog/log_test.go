@@ -229,6 +229,15 @@ func TestRead_RejectedPayloadIsCorruption(t *testing.T) {
 	}
 }
 
+func TestRead_NamesAnotherFormatVersion(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log")
+	create(t, path, "one")
+	_, err := Read(path, Format{Header: "records of a test 2\n", Limit: 1 << 10}, func([]byte) error { return nil })
+	if err == nil || errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "has format 1, but this version of Hearth reads format 2") {
+		t.Errorf("error = %v, want both formats and no corruption", err)
+	}
+}
+
 func TestAppend_RejectsInvalidSize(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	l := create(t, path)

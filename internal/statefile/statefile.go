@@ -71,7 +71,7 @@ func Unmarshal(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(file.Data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return fmt.Errorf("%w; a newer version of Hearth wrote this file, so run that version", err)
+		return fmt.Errorf("%w; the file is intact, but another version of Hearth wrote it, so run that version", err)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (h *HashLog) Observe(v *fsm.View) {
 	firstEntry := h.index == 0
 	crossed := index/checkpointEvery != h.index/checkpointEvery || tick/checkpointMs != h.tick/checkpointMs
 	h.index, h.tick = index, tick
-	if firstEntry || !crossed {
+	if firstEntry || !crossed || v.Converting() {
 		return
 	}
 	c := checkpoint{index: index, hash: v.Hash()}

@@ -284,6 +284,10 @@ func (i *Identity) RequireFeatureLevel(level uint32) error {
 	return nil
 }
 
+// ExcludeBaseLevel makes the versions that support only fsm.BaseFeatureLevel refuse this data directory. It does not
+// raise the level of the cluster.
+func (i *Identity) ExcludeBaseLevel() error { return i.RequireFeatureLevel(fsm.FeatureLevel2) }
+
 // Close unlocks the data directory.
 func (i *Identity) Close() error { return i.lock.Close() }
 

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
@@ -79,6 +81,9 @@ func recoverInPlace(dataDir string, now time.Time) (_ Report, err error) {
 		return Report{}, err
 	}
 	defer func() { err = errors.Join(err, id.Close()) }()
+	if err := raftnode.Upgrade(dataDir, id.ExcludeBaseLevel, hclog.NewNullLogger()); err != nil {
+		return Report{}, err
+	}
 	report := Report{Master: id.ID()}
 	report.Removed, err = raftnode.Recover(dataDir, id.ID(), func(v *fsm.View) (*fsm.Snapshot, error) {
 		if v.Cluster().IsZero() {

@@ -44,6 +44,7 @@ var ErrCorrupt = errors.New("corrupt Raft data")
 // safe for concurrent use. Writes block until they are synced to disk.
 type Store struct {
 	dir       string
+	readOnly  bool
 	db        *raftboltdb.BoltStore
 	snapshots *raft.FileSnapshotStore
 	sizes     Sizes
@@ -61,7 +62,19 @@ func Open(dir string, logger hclog.Logger) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create Raft directory: %w", err)
 	}
-	s := &Store{dir: dir}
+	return opened(&Store{dir: dir}, logger)
+}
+
+// OpenReadOnly is Open for a caller that must leave the database as it is, which bbolt otherwise writes to as it
+// opens. It returns fs.ErrNotExist if there is no database.
+func OpenReadOnly(dir string, logger hclog.Logger) (*Store, error) {
+	if _, err := os.Stat(filepath.Join(dir, databaseFile)); err != nil {
+		return nil, err
+	}
+	return opened(&Store{dir: dir, readOnly: true}, logger)
+}
+
+func opened(s *Store, logger hclog.Logger) (*Store, error) {
 	if err := s.open(logger); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -105,7 +118,7 @@ func (s *Store) openDatabase() error {
 			// As in Consul and Vault: log compaction leaves a large freelist, which bbolt would
 			// otherwise rewrite on every commit.
 			BoltOptions: &bbolt.Options{
-				Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
+				Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, ReadOnly: s.readOnly,
 			},
 		})
 	}

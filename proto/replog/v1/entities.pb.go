@@ -6927,7 +6927,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\fcreated_wall\x18\a \x01(\x03R\vcreatedWall\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\b \x01(\tR\tcreatedBy\x12!\n" +
-	"\fchange_index\x18\t \x01(\x04R\vchangeIndex\"\x92\x01\n" +
+	"\fchange_index\x18\t \x01(\x04R\vchangeIndex\"\xb7\x01\n" +
 	"\fStoredSecret\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x15\n" +
@@ -6935,7 +6935,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"ciphertext\x18\x04 \x01(\fR\n" +
 	"ciphertext\x12!\n" +
-	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWall\"\xd3\x04\n" +
+	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWallJ\x04\b\x06\x10\aJ\x04\b\a\x10\bR\fcreate_indexR\tinherited\"\xd3\x04\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
