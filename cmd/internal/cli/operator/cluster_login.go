@@ -109,6 +109,11 @@ func (f *loginFlags) addToken(ctx context.Context, s cmdutil.Streams, tlsDir str
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	if f.forDev { // all its masters are this binary, and it has no operator who would finalize an upgrade
+		if _, err := c.FinalizeUpgrade(ctx); err != nil {
+			return err
+		}
+	}
 	return ensureOperatorToken(ctx, c, file)
 }
 
