@@ -245,5 +245,6 @@ generated: $(PROTO_TOOLS)
 	@before="$$(cksum $(CONVERTER_OUTPUT))"; $(GENERATE_CONVERTERS); \
 		[ "$$before" = "$$(cksum $(CONVERTER_OUTPUT))" ] || { echo "converters were out of date and have been regenerated: commit them" >&2; exit 1; }
 	$(BUF) breaking --against proto/image.binpb
+	BUF_CACHE_DIR=$(CACHE)/buf tools/check-stored.sh $(TOOLS)/buf
 	$(GO) mod tidy -diff
 	@! grep -nE '^replace|^\s+.*=>' go.mod tools/go.mod

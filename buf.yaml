@@ -17,7 +17,7 @@ lint:
     # Services have no suffix (Cluster, Worker), like gRPC's own Health.
     - SERVICE_SUFFIX
 breaking:
-  # The strictest level. The replicated log in proto/replog may never break; the
-  # API in proto/cluster may, but only on purpose (make -C deploy proto-image BREAK=1).
+  # The strictest level. The API in proto/cluster may break, but only on purpose
+  # (make -C deploy proto-image BREAK=1). tools/check-stored.sh makes no such exception for proto/replog.
   use:
     - FILE

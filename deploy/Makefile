@@ -75,9 +75,8 @@ valid-tag:
 	@[[ "$$TAG" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "TAG=$$TAG: must be a version such as v0.1.0" >&2; exit 1; }
 valid-tag: export TAG := $(TAG)
 
-release-fixture: valid-tag ## store the data and interfaces that later versions must support (TAG=v0.1.0)
-	@[ -z "$$(git tag --list $(TAG))" ] || { echo "$(TAG) is released, so its fixture must not change" >&2; exit 1; }
-	$(GO) test -count=1 -run '^TestReleases_' ./cmd/hearth -record $(TAG)
+release-fixture: ## add a sample of the data that later versions must open (TAG=v0.1.0; default: the current commit)
+	$(GO) test -count=1 -run '^TestReleases_DataOpens' ./cmd/hearth -record $(or $(TAG),$$(git rev-parse --short=8 HEAD))
 
 # Go takes the binary's version from the tag, and package names the files after the binary's version.
 release: valid-tag ## build the files and notes of a tagged release in dist/ (TAG=v0.1.0)
@@ -91,7 +90,7 @@ release: valid-tag ## build the files and notes of a tagged release in dist/ (TA
 
 BREAK ?=
 
-proto-image: $(TOOLS)/buf ## update the protobuf baseline (BREAK=1 allows breaking changes)
+proto-image: $(TOOLS)/buf ## update the protobuf baseline of the APIs (BREAK=1 allows breaking changes)
 	@if [ -e proto/image.binpb ] && [ -z "$(BREAK)" ]; then $(BUF) breaking --against proto/image.binpb; fi
 	$(BUF) build --exclude-source-info -o proto/image.binpb
 

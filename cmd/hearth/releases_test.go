@@ -23,64 +23,61 @@ import (
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
-// releasesDir has one fixture per release. They enforce docs/reference/compatibility.md, so make golden must not
-// rewrite them.
+// releasesDir has a directory for each stored format, which is named after the commit or the tag that wrote it.
+// tools/check-stored.sh fails if one of them changes.
 const releasesDir = "../testdata/releases"
 
-var record = flag.String("record", "", "write the fixture of this tag first; see make -C deploy release-fixture")
+var record = flag.String("record", "", "first add a fixture of this name; see make -C deploy release-fixture")
 
-// eachRelease runs check on the directory of each fixture. With -record, it first runs write on a new one.
-func eachRelease(t *testing.T, write, check func(t *testing.T, dir string)) {
-	t.Helper()
+func TestReleases_DataOpens(t *testing.T) {
+	testtier.Real(t)
 	root, err := filepath.Abs(releasesDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if *record != "" {
-		dir := filepath.Join(root, *record)
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if !t.Run("record", func(t *testing.T) { write(t, dir) }) {
-			return
-		}
-	}
-	dirs, err := filepath.Glob(filepath.Join(root, "v*"))
-	if err != nil || len(dirs) == 0 {
-		t.Fatalf("found no fixture in %s: %v", root, err)
-	}
-	for _, dir := range dirs {
-		t.Run(filepath.Base(dir), func(t *testing.T) { check(t, dir) })
-	}
-}
-
-func TestReleases_DataOpens(t *testing.T) {
-	testtier.Real(t)
-	script := func(name string) func(*testing.T, string) {
-		return func(t *testing.T, dir string) {
-			p := scriptParams(t, "ARCHIVE="+filepath.Join(dir, "data.tar.gz"))
-			p.Files = []string{filepath.Join(releasesDir, name)}
+	run := func(script, archive string) func(*testing.T) {
+		return func(t *testing.T) {
+			p := scriptParams(t, "ARCHIVE="+archive)
+			p.Files = []string{filepath.Join(releasesDir, script)}
 			testscript.Run(t, p)
 		}
 	}
-	eachRelease(t, script("record.txtar"), script("open.txtar"))
+	if *record != "" {
+		if err := os.Mkdir(filepath.Join(root, *record), 0o755); err != nil {
+			t.Fatalf("%v: a fixture is never recorded again", err)
+		}
+		if !t.Run("record", run("record.txtar", filepath.Join(root, *record, "data.tar.gz"))) {
+			return
+		}
+	}
+	archives, err := filepath.Glob(filepath.Join(root, "*", "data.tar.gz"))
+	if err != nil || len(archives) < 2 {
+		t.Fatalf("got the fixtures %v in %s, want at least two: %v", archives, root, err)
+	}
+	for _, archive := range archives {
+		t.Run(filepath.Base(filepath.Dir(archive)), run("open.txtar", archive))
+	}
 }
 
-func TestReleases_InterfacesRemain(t *testing.T) {
-	const file = "interfaces.txt"
-	current := interfaces(t)
-	write := func(t *testing.T, dir string) {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(strings.Join(current, "\n")+"\n"), 0o644); err != nil {
+// tools/check-stored.sh demands an upgrade step for each line that the list loses.
+func TestReleases_InterfacesAreListed(t *testing.T) {
+	path, current := filepath.Join(releasesDir, "interfaces.txt"), interfaces(t)
+	if os.Getenv("UPDATE") != "" {
+		if err := os.WriteFile(path, []byte(strings.Join(current, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eachRelease(t, write, func(t *testing.T, dir string) {
-		for line := range strings.SplitSeq(strings.TrimSpace(readFile(t, filepath.Join(dir, file))), "\n") {
-			if _, found := slices.BinarySearch(current, line); !found {
-				t.Errorf("%q was removed or changed; see docs/reference/compatibility.md", line)
-			}
+	listed := strings.Split(strings.TrimSpace(readFile(t, path)), "\n")
+	for _, line := range listed {
+		if _, found := slices.BinarySearch(current, line); !found {
+			t.Errorf("%q was removed or changed; see docs/reference/compatibility.md", line)
 		}
-	})
+	}
+	for _, line := range current {
+		if _, found := slices.BinarySearch(listed, line); !found {
+			t.Errorf("%q is new: run make golden", line)
+		}
+	}
 }
 
 func readFile(t *testing.T, path string) string {

@@ -34,9 +34,10 @@ SOAK ?= 5m
 soak: build netns-tools ## run under packet loss and CPU load; needs root (SOAK=5m)
 	HEARTH_SOAK=$(SOAK) $(E2E_TEST) -v $(call run,^TestSoak_)
 
-# The older binary is built from this revision, or from the work tree. The newer one is the work tree
-# with an extra feature level.
-UPGRADE_FROM ?=
+# The rolling upgrade starts from this commit or tag. The newer binary is the work tree with an extra feature level.
+UPGRADE_FROM ?= 7fe250dc
+# The data of each version that has a fixture must open.
+STORED_BY    := $(notdir $(patsubst %/,%,$(wildcard $(ROOT)/cmd/testdata/releases/*/)))
 PREVIOUS     := $(CACHE)/previous
 NEWER        := $(CACHE)/newer/hearth
 
@@ -44,13 +45,16 @@ NEWER        := $(CACHE)/newer/hearth
 newer:
 	$(GO) build -tags testlevel -o $(NEWER) ./cmd/hearth
 
+# The source is unpacked outside the tree, which other targets search for tests.
+$(PREVIOUS)/%/hearth:
+	@src=$$(mktemp -d); trap 'rm -rf "$$src"' EXIT; git archive '$*' | tar -x -C "$$src"; \
+		$(GO) -C "$$src" build -trimpath -buildvcs=false -o $@ ./cmd/hearth
+
 upgrade: E2E_BINARY = $(NEWER)
-upgrade: newer ## upgrade and roll back under load (UPGRADE_FROM=tag, SECURE=1)
-	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
-	$(if $(UPGRADE_FROM),git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src)
-	$(GO) -C $(if $(UPGRADE_FROM),$(PREVIOUS)/src,.) build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
-	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
-	HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_)
+upgrade: export HEARTH_E2E_PREVIOUS := $(PREVIOUS)/$(UPGRADE_FROM)/hearth
+upgrade: export HEARTH_E2E_STORED_BY := $(STORED_BY:%=$(PREVIOUS)/%/hearth)
+upgrade: newer $(patsubst %,$(PREVIOUS)/%/hearth,$(sort $(UPGRADE_FROM) $(STORED_BY))) ## open older versions' data, and upgrade under load (UPGRADE_FROM=tag, SECURE=1)
+	$(E2E_TEST) -v $(call run,^TestUpgrade_)
 
 VM       := $(CACHE)/vm
 VM_TESTS := ^TestSystemd

@@ -1,0 +1,89 @@
+#!/usr/bin/env bash
+# Fails if a change could break what users have stored or scripted. The baseline is Git's history of the current
+# branch, because a baseline in a file can be recorded again. See docs/internals/adr/0023-feature-levels.md.
+# Usage: tools/check-stored.sh BUF
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+buf=$(realpath "$1")
+released=7fe250dc # every commit from this one on counts as released
+interfaces=cmd/testdata/releases/interfaces.txt
+status=0
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+fail() {
+	echo "$*" >&2
+	status=1
+}
+
+# versions PATH prints the commits that may have another version of PATH.
+versions() {
+	echo "$released"
+	git log --format=%h "$released..HEAD" -- "$1"
+}
+
+# frozen COMMIT PATH... checks that the files under the paths are still as in COMMIT.
+frozen() {
+	local commit=$1 file
+	shift
+	while read -r file; do
+		fail "$file is not as in $commit, but it stands for data that users have: restore it, and add a new fixture"
+	done < <(git diff --name-only --no-renames --diff-filter=DMT "$commit" -- "$@")
+}
+
+check_fixtures() {
+	local commit file snapshots='fsm/testdata/snapshot' archives='cmd/testdata/releases/*/*'
+	frozen "$released" "$snapshots"
+	while read -r commit; do
+		git diff-tree -r -z --no-commit-id --name-only --no-renames --diff-filter=A "$commit" -- "$snapshots" "$archives" >"$work/added"
+		while read -r -d '' file; do
+			frozen "$commit" "$file"
+		done <"$work/added"
+	done < <(git log --format=%h --no-renames --diff-filter=A "$released..HEAD" -- "$snapshots" "$archives")
+}
+
+check_golden_log() {
+	local commit file
+	for commit in $(versions fsm/testdata/log); do
+		for file in $(git ls-tree -r --name-only "$commit" fsm/testdata/log); do
+			git show "$commit:$file" >"$work/old"
+			cmp -s -n "$(stat -c %s "$work/old")" "$work/old" "$file" ||
+				fail "$file no longer starts as in $commit, but an old log must keep its outcomes: only append to it"
+		done
+	done
+}
+
+check_stored_messages() {
+	local commit
+	for commit in $(versions 'proto/replog/*.proto'); do
+		mkdir "$work/$commit"
+		git archive "$commit" proto/replog | tar -x -C "$work/$commit"
+		# The rules are named here, so that buf.yaml cannot relax them.
+		"$buf" breaking proto --against "$work/$commit/proto" --limit-to-input-files \
+			--config '{"version": "v2", "breaking": {"use": ["FILE"]}}' >&2 ||
+			fail "proto/replog has lost or changed something that $commit stores: keep the field, and mark it as deprecated"
+	done
+}
+
+check_interfaces() {
+	local commit line upgrading
+	upgrading=$(awk '/^#+ / { on = /^#+ Upgrading/ || (on && length($1) > level) } /^#+ Upgrading/ { level = length($1) } on' CHANGELOG.md)
+	for commit in $(git log --format=%h --diff-filter=AM --no-renames "$released..HEAD" -- "$interfaces"); do
+		git show "$commit:$interfaces"
+	done | sort -u >"$work/promised"
+	while read -r line; do
+		grep -qF "\`$line\`" <<<"$upgrading" ||
+			fail "\`$line\` is a stable interface: bring it back, or quote it in a step under \"Upgrading\" in CHANGELOG.md"
+	done < <(sort -u "$interfaces" | comm -23 "$work/promised" -)
+}
+
+if ! git merge-base --is-ancestor "$released" HEAD 2>/dev/null; then
+	echo "this check needs the history since $released: run git fetch --unshallow" >&2
+	exit 1
+fi
+check_fixtures
+check_golden_log
+check_stored_messages
+check_interfaces
+exit "$status"
