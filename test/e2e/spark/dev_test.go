@@ -79,7 +79,8 @@ func TestSparkConnect_WarnsOfAnotherVersionOfALibrary(t *testing.T) {
 ~/venv/bin/python 2>&1 -c '
 import hearth_spark
 for _ in range(2):
-    hearth_spark.connect(requirements="requirements.txt").stop()'`
+    hearth_spark.connect(requirements="requirements.txt").stop()
+    print("connected", flush=True)'`
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		u := e2e.NewDevUser(t, "PATH=/usr/bin:/bin", "VIRTUAL_ENV=")
 		setUp := e2e.WheelScript(t, t.TempDir(), "connect") + linkPySpark(s.Home)
@@ -87,7 +88,8 @@ for _ in range(2):
 		dev := e2e.StartLogged(t, "hearth dev", u.Env, u.Home+"/venv/bin/hearth", "dev", "--port", "0")
 		dev.AwaitLog(t, "The cluster is ready")
 		out := e2e.StartLogged(t, "notebook", u.Env, "bash", "-ec", "cd; "+notebook, "-", e2e.PythonWheels(t)).Succeed(t)
-		wantMatches(t, out, `differ: numpy is [\d.]+ here and 2\.2\.6 on the cluster\. Pin numpy==[\d.]+ in`)
+		wantMatches(t, out, `differ: numpy is [\d.]+ here and 2\.2\.6 on the cluster\. Pin numpy==[\d.]+ in`,
+			`(?s)other versions.*connected\n.*connected\n`)
 		if got := strings.Count(out, "other versions"); got != 1 {
 			t.Errorf("got %d warnings, want 1:\n%s", got, out)
 		}

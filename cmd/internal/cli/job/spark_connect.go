@@ -240,7 +240,10 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		if !req.IgnoreSaved {
 			advice = savedAdvice
 		}
-		return v, v.print, awaitConnectServer(ctx, s.Err, c, string(resp.Job), advice)
+		if err := awaitConnectServer(ctx, s.Err, c, string(resp.Job), advice); err != nil {
+			return v, v.print, err
+		}
+		return v, v.print, v.Connection.addLibraries(ctx, c, resp.Job)
 	}
 	pythonCommand(s, cmd, &python, call)
 	groupConnectFlags(cmd)

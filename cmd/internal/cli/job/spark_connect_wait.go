@@ -65,16 +65,20 @@ func describeConnection(
 			v.SparkSeries = m[1]
 		}
 	}
+	return v, nil
+}
+
+// addLibraries completes v for a server that has started. Before that, no worker has resolved its requirements.
+func (v *ConnectionView) addLibraries(ctx context.Context, c *cmdutil.Session, server model.JobID) error {
+	ctx, cancel := context.WithTimeout(ctx, cmdutil.DefaultTimeout)
+	defer cancel()
 	list, err := c.ConnectServers(ctx)
-	if err != nil {
-		return nil, err
-	}
 	for _, listed := range list.Servers {
 		if listed.Job == server {
 			v.Libraries = listed.Libraries
 		}
 	}
-	return v, nil
+	return err
 }
 
 // seriesLabel matches the worker label of a Spark series or release, and captures the series.
