@@ -1,4 +1,5 @@
 """Runs a module or a Jupyter notebook for spark-submit, which takes only scripts."""
+import json
 import os
 import re
 import runpy
@@ -7,6 +8,26 @@ import tempfile
 
 COLOR = re.compile(r"\x1b\[[\d;]*m")
 REPORT = 'Traceback (most recent call last):\n  Notebook "%s", cell [%d]\n%s: %s'
+PIP_INSTALL = re.compile(r"^[ \t]*[%!].*\bpip3? +install\b([^#\n]*)", re.M)
+PIN = re.compile(r"([\w.-]+)(?:\[[^]]*\])?==(\d+(?:\.\d+)*)(?![\w.])")
+
+
+def require_pinned_versions(path: str) -> None:
+    """Exits if a cell installs a version of a library that the job has in another one. pip cannot change a job's."""
+    from importlib import metadata
+
+    with open(path, encoding="utf-8") as f:
+        cells = [cell for cell in json.load(f).get("cells", []) if cell.get("cell_type") == "code"]
+    code = "\n".join("".join(cell.get("source", "")) for cell in cells)
+    for name, wanted in PIN.findall(" ".join(PIP_INSTALL.findall(code))):
+        try:
+            installed = metadata.version(name)
+        except metadata.PackageNotFoundError:
+            continue  # its import fails
+        release = [re.sub(r"(\.0+)+$", "", version.partition("+")[0]) for version in (installed, wanted)]
+        if release[0] != release[1] and not name.lower().startswith(("pyspark", "hearth")):  # the cluster has its own
+            sys.exit(f"Error: {path} installs {name}=={wanted}, but the job has {installed}, which pip cannot change; "
+                     f"add {name}=={wanted} to the project's dependencies")
 
 
 def print_output(message):
@@ -66,4 +87,5 @@ if __name__ == "__main__":
         del sys.argv[:2]
         runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
     else:
+        require_pinned_versions(sys.argv[1])
         run_notebook(sys.argv[1])
