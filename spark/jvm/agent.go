@@ -19,8 +19,11 @@ const (
 	// Codecs loads the native compression libraries while the disk has room for them.
 	Codecs Feature = "codecs"
 	// Files lets an executor reach the working directory of a cluster-mode driver on another host, and records when
-	// Spark fetches inputs into the executor's own.
+	// Spark fetches inputs into the executor's own. It also refuses to create files that the driver would not find.
 	Files Feature = "files"
+	// Disks makes a client-mode driver refuse to write a dataset to a disk that its executors do not share. A
+	// cluster-mode driver always does that.
+	Disks Feature = "disks"
 	// Allocation makes dynamic allocation safe as a default, and lets the driver pause executors. A client-mode driver
 	// ignores it if its properties have their own list of default plugins.
 	Allocation Feature = "allocation"

@@ -34,7 +34,9 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 
 // A rename on one side would otherwise fail only with real Spark.
 func TestNames_AreTheSameInGo(t *testing.T) {
-	onlyInJava := []string{".hearth-downloads", "hearth-allocation", "hearth-progress", "hearth-warm-up"}
+	onlyInJava := []string{
+		".hearth-deleted", ".hearth-downloads", ".hearth-marker-", "hearth-allocation", "hearth-progress", "hearth-warm-up",
+	}
 	var goSource strings.Builder
 	for _, pattern := range []string{
 		"spark/*/*.go", "model/*.go", "config/*.go", "web/*.go", "executor/*.go", "workerd/proclog/*.go", "workerd/leftfiles/*.go",

@@ -124,10 +124,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		j.defaults = migrationOptions()
 	}
 	j.findSentFiles(&o.Spec)
-	j.features = []jvm.Feature{jvm.Codecs}
-	if o.Spec.MergedInto != "" { // only a cluster-mode driver serves its directory
-		j.features = append(j.features, jvm.Files)
-	}
+	j.features = []jvm.Feature{jvm.Codecs, jvm.Files}
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	secret := node.SecretOf(o)
 	if secret != "" {

@@ -57,6 +57,9 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	if !j.stock {
 		j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
+		if recurs(&o.Spec, props) {
+			j.env[recursVar] = "true"
+		}
 		// Spark does not create the directory.
 		files = append(files, model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600}, jvm.PythonMain())
 	}
@@ -143,6 +146,8 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 		return nil, err
 	}
 	props = sparkconf.Merge(props, submitted)
+
+	useTablesDir(props)
 
 	props["spark.submit.deployMode"] = "client" // for SparkSubmit; the application reads "cluster"
 	// Executors must have the driver's patch release, which a registration does not reveal.

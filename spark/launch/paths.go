@@ -7,13 +7,16 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/spark/jvm"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // driverPaths returns the absolute paths on the worker that a driver's settings name. args are those of spark-submit.
 // It omits the program's arguments. Executors do not learn those, so they would see other files at the same path.
 func driverPaths(props map[string]string, args []string) []string {
 	var locations []string
-	lists := []string{"spark.eventLog.dir", "spark.jars", "spark.files", "spark.archives", "spark.submit.pyFiles"}
+	lists := []string{
+		"spark.eventLog.dir", "spark.jars", "spark.files", "spark.archives", "spark.submit.pyFiles", sparkconf.TablesDir,
+	}
 	for _, key := range lists {
 		locations = append(locations, strings.Split(props[key], ",")...)
 	}

@@ -83,7 +83,7 @@ func TestStock_WorkerDefaultWithdrawsTheLeadersChoices(t *testing.T) {
 }
 
 func TestProcess_FileHooksOnlyInClusterMode(t *testing.T) {
-	for driver, want := range map[model.JobID]string{"": "codecs", "driver-1": "codecs,files"} {
+	for driver, want := range map[model.JobID]string{"": "codecs,files", "driver-1": "codecs,files"} {
 		p, err := testInstallation().Process(executorRequest(driver), Node{}, testPaths())
 		if err != nil {
 			t.Fatal(err)

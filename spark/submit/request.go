@@ -233,7 +233,10 @@ func (r Request) readSize(spec *model.JobSpec) error {
 func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty, RetriesProperty,
-		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty,
+		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty, sparkconf.TablesDir,
+	}
+	if err := sparkconf.CheckTablesDir(r.Properties); err != nil {
+		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		switch {

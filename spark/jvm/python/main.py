@@ -12,6 +12,27 @@ GRACE_SECONDS = 10
 # launch.NoExceptionFile. The path is absolute, because the program may change its directory.
 NO_EXCEPTION_FILE = os.path.abspath(".hearth-no-exception")
 
+# EarlierRuns.java reads this record.
+DELETED_FILE = os.path.abspath(".hearth-deleted")
+
+
+def record_deletions():
+    """Lets a scheduled or supervised job append to a dataset that it has first removed with shutil.rmtree."""
+    directory = os.path.dirname(DELETED_FILE)
+
+    def hook(event, arguments):
+        if event != "shutil.rmtree" or not isinstance(arguments[0], (str, bytes, os.PathLike)):
+            return
+        path = os.path.abspath(os.fsdecode(arguments[0]))
+        if path.startswith(directory + "/"):
+            try:
+                with open(DELETED_FILE, "ab") as record:
+                    record.write(os.fsencode(path) + b"\0")
+            except OSError:
+                pass  # the append is refused instead
+
+    sys.addaudithook(hook)
+
 
 def become_main(path):
     """Sets up the interpreter as if it had been started with the script, and returns the script's globals."""
@@ -60,6 +81,8 @@ def run():
         os.execv(sys.executable, [sys.executable, path])  # for Python's usual error
     variables = become_main(path)
     mark_no_exception(True)
+    if "_HEARTH_RECURS" in os.environ and hasattr(sys, "addaudithook"):
+        record_deletions()
     try:
         with open(path, "rb") as script:
             code = compile(script.read(), path, "exec", dont_inherit=True)

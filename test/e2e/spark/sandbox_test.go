@@ -5,7 +5,6 @@ package spark
 import (
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
@@ -40,19 +39,10 @@ func writeToTmp(t *testing.T, s e2e.SparkInstall) {
 	got := submit(host, "-c", "spark.eventLog.enabled=true", "-c", "spark.eventLog.dir=/tmp/spark-events",
 		program, "/tmp/rows", "/var/tmp/rows", "/tmp/spark-events/rows", "relative")
 	wantMatches(t, got, `\n/tmp/rows 10\n`, `/var/tmp/rows 10\n`, `/tmp/spark-events/rows 10\n`, `relative 10\n`)
-	if strings.Contains(got, "cannot see") {
-		t.Errorf("a job on one host got a warning:\n%s", e2e.Clip(got))
-	}
 	host.shell(t, "root", "test ! -e /tmp/rows; ls -d /tmp/spark-events/*app-*")
 	next := r.hearth(t, rigSubmitter, "submit", "--follow", "--private-dir", "--require", "host="+host.name,
 		"--", "sh", "-c", "cat /tmp/rows/part-* | wc -l")
 	wantMatches(t, next.WantCode(t, 0).Stdout, `^10\n$`)
-
-	// With this leftover, the executor cannot tell that its driver has another /tmp.
-	r.hearth(t, rigSubmitter, "submit", "--wait", "--private-dir", "--require", "host=host2",
-		"--", "mkdir", "-p", "/tmp/stranded/_temporary/0").WantCode(t, 0)
-	got = submit(r.hosts[1], program, "/tmp/stranded")
-	wantMatches(t, got, `warning: executor 0 on (\S+ \(host )?host2\)? wrote output that its driver cannot see; .*: /tmp/stranded;`)
 
 	client := r.spark()
 	client.Wrapper = host.as(account)

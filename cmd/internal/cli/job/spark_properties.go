@@ -37,8 +37,8 @@ func newSparkProperties(s cmdutil.Streams) *cobra.Command {
 URL, your Spark secret, encryption, and a filter that admits only the masters'
 proxy to your Spark UI. Keep the file private, because the secret lets anyone run
 Spark applications under your name. The file names a small jar, which guards your
-driver's ports and adapts dynamic allocation. The jar is written beside the file
-and must stay there.
+driver's ports, adapts dynamic allocation, and refuses output on a disk that the
+executors do not share. The jar is written beside the file and must stay there.
 
 The secret belongs to your token and ends with it. Run this command again when
 you get a new token. It keeps the other properties of an existing file, but not
@@ -212,6 +212,9 @@ func updateProperties(
 	}
 	if props[sizing.Property] != "" && !sparkconf.IsStock(props) {
 		features = append(features, jvm.Allocation)
+	}
+	if !sparkconf.IsStock(props) {
+		features = append(features, jvm.Disks)
 	}
 	if err := writeAgent(path+jvm.AgentJarName, props, features); err != nil {
 		return "", err

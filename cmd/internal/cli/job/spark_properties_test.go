@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/support/sparktest"
@@ -17,7 +18,7 @@ import (
 
 func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
-		`spark.driver.defaultJavaOptions="-javaagent:JAR=guard"` + "\n" +
+		`spark.driver.defaultJavaOptions="-javaagent:JAR=guard,disks"` + "\n" +
 		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\nspark.network.auth.requireAuthForStreamRequests=true\n"
 	const key = "spark.org.apache.spark.ui.JWSFilter.param.secretKey=hearthUItZ6CgM6f_oXgyeL9MjSXZ25RoxeUHttkuL2Bf7l6EgQ\n"
 	const ui = "spark.ui.filters=org.apache.spark.ui.JWSFilter\nspark.ui.killEnabled=false\n"
@@ -101,9 +102,9 @@ func TestSparkProperties_StockKeepsOnlyTheGuard(t *testing.T) {
 	worker.Labels[model.SparkLabelShufflePort] = "7337"
 	// Each step rewrites the file of the one before.
 	for _, step := range []struct{ byDefault, own, want string }{
-		{"false", "", `=guard,allocation" 4 true true`},
+		{"false", "", `=guard,allocation,disks" 4 true true`},
 		{"true", "", `=guard"   `},
-		{"true", "false", `=guard,allocation" 4 true true`},
+		{"true", "false", `=guard,allocation,disks" 4 true true`},
 		{"false", "true", `=guard"   `},
 	} {
 		settings := model.Settings{Policy: model.PolicyFair, SparkDefaults: map[string]string{sparkconf.Stock: step.byDefault}}
@@ -132,8 +133,9 @@ func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	if err := os.WriteFile(site, []byte("spark.a 1\nspark.master local\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for defaults, want := range map[string]string{site: "spark.a=1\nspark.master=m\n", "": "spark.master=m\n"} {
+	for defaults, copied := range map[string]string{site: "spark.a=1\n", "": ""} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
+		want := copied + `spark.driver.defaultJavaOptions="-javaagent:` + path + jvm.AgentJarName + "=disks\"\nspark.master=m\n"
 		if _, err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}, nil, propertiesSite{}); err != nil {
 			t.Fatal(err)
 		}
@@ -173,6 +175,7 @@ func TestSparkProperties_OwnListsFollowTheDefaults(t *testing.T) {
 		changes = nil
 	}
 	_, req, _ := parseSpark(t, "--env STAGE=prod --properties-file "+path+" file:/app.py")
+	guard.Unconfigure(req.Properties) // as the spec does
 	if want := map[string]string{packages: "org:pg:1"}; !maps.Equal(req.Properties, want) {
 		t.Errorf("a job that is submitted with the file has %v, want only %v", req.Properties, want)
 	}

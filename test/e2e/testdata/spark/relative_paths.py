@@ -81,7 +81,7 @@ for store in "HDFSBacked", "RocksDB":
 sc.addFile("packed/old.csv")
 sc.parallelize(["from-udf.txt", "data/from-udf.txt"], 1).foreach(lambda name: open(name, "w").close())
 
-want_error("absolute path", lambda: rows.write.csv("/tmp/unshared"), "/tmp/unshared, which this executor does not")
+want_error("absolute path", lambda: rows.write.csv("/tmp/unshared"), "/tmp/unshared, which executor")
 pairs = numbers.map(lambda n: (n, n))
 want_error("both have it", lambda: pairs.saveAsNewAPIHadoopFile("packed/out", text_format), "does not share")
 os.symlink(".hearth-spark.properties", "private")

@@ -8,6 +8,7 @@ import io.hearthd.spark.driver.Redaction;
 import io.hearthd.spark.eventlog.EventLog;
 import io.hearthd.spark.files.FileClient;
 import io.hearthd.spark.files.FileServer;
+import io.hearthd.spark.files.SharedDisks;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
@@ -59,8 +60,9 @@ public final class HearthPlugin implements SparkPlugin {
   private static final class Parts implements DriverPlugin {
     private final List<DriverPlugin> parts = new ArrayList<>();
 
-    /** It is null unless it is one of the parts. */
+    // These are null unless they are among the parts.
     private FileServer files;
+    private SharedDisks disks;
 
     @Override
     public Map<String, String> init(SparkContext context, PluginContext plugin) {
@@ -96,7 +98,8 @@ public final class HearthPlugin implements SparkPlugin {
         Collections.addAll(parts, new Progress(), new Differences());
       }
       boolean allocates = Agent.has(Agent.ALLOCATION) && usesCluster(context);
-      if (!clusterMode && !allocates) {
+      boolean checksDisks = clusterMode || (Agent.has(Agent.DISKS) && usesCluster(context));
+      if (!checksDisks && !allocates) {
         return;
       }
       String problem = Release.problem();
@@ -106,8 +109,12 @@ public final class HearthPlugin implements SparkPlugin {
         return;
       }
       if (clusterMode) {
-        files = new FileServer();
-        Collections.addAll(parts, new EventLog(), files);
+        parts.add(new EventLog());
+      }
+      if (checksDisks) {
+        disks = new SharedDisks(clusterMode);
+        files = new FileServer(clusterMode);
+        Collections.addAll(parts, disks, files);
       }
       if (allocates) {
         parts.add(new Allocation());
@@ -119,7 +126,7 @@ public final class HearthPlugin implements SparkPlugin {
     }
 
     private static void warnOfRelease(String problem) {
-      String losses = "this job requests executors as on Spark Standalone";
+      String losses = "this job requests executors as on Spark Standalone and writes unchecked";
       if (clusterMode) {
         losses += ", has no default event log, and cannot use relative paths across hosts";
       }
@@ -143,7 +150,8 @@ public final class HearthPlugin implements SparkPlugin {
 
     @Override
     public Object receive(Object message) {
-      return files.receive(message);
+      Object response = disks.receive(message);
+      return response != null ? response : files.receive(message);
     }
 
     @Override

@@ -17,6 +17,9 @@ public final class Agent {
   /** The feature with which a driver's plugin adapts dynamic allocation. */
   public static final String ALLOCATION = "allocation";
 
+  /** The feature with which a client-mode driver's plugin checks the disks that it writes to. */
+  public static final String DISKS = "disks";
+
   private static volatile List<String> features = Collections.emptyList();
 
   private Agent() {}
@@ -38,7 +41,7 @@ public final class Agent {
     if (has("codecs")) {
       Codecs.load();
     }
-    if (has(ALLOCATION) && seesSpark()) {
+    if ((has(ALLOCATION) || has(DISKS)) && seesSpark()) {
       // A properties file could name the plugin too, but would then fail a JVM without this jar.
       System.setProperty(Plugins.PROPERTY, "io.hearthd.spark.HearthPlugin");
     }

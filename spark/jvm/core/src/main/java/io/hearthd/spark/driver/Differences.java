@@ -13,6 +13,9 @@ import java.util.Collections;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
+import java.util.TimeZone;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
@@ -42,6 +45,8 @@ public final class Differences extends SparkListener implements DriverPlugin {
   };
 
   private static final long HALF_A_YEAR_SECONDS = 182L * 24L * 3600L;
+  private static final String DRIVER_OPTIONS = "spark.driver.extraJavaOptions";
+  private static final Pattern ZONE_OPTION = Pattern.compile("-Duser\\.timezone=([\\w/+:-]+)");
   private static final Set<String> WARNED = new HashSet<>();
 
   private SparkContext context;
@@ -50,6 +55,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
   public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
     checkMaster();
+    applyLateZone(context.conf());
     checkStartupProperties(context.conf());
     checkTimeZone(context.conf());
     return Collections.emptyMap();
@@ -78,6 +84,23 @@ public final class Differences extends SparkListener implements DriverPlugin {
     }
   }
 
+  /**
+   * Of the JVM options that come too late, this one would silently move dates, and it can still be
+   * applied. The executors get it too, because on a laptop they run in the driver's JVM.
+   */
+  private static void applyLateZone(SparkConf conf) {
+    Matcher option = ZONE_OPTION.matcher(conf.get(DRIVER_OPTIONS, ""));
+    if (!option.find() || System.getProperty(DRIVER_OPTIONS, "").contains(option.group())) {
+      return;
+    }
+    System.setProperty("user.timezone", option.group(1));
+    TimeZone.setDefault(TimeZone.getTimeZone(option.group(1)));
+    String forExecutors = conf.get("spark.executor.extraJavaOptions", "");
+    if (!ZONE_OPTION.matcher(forExecutors).find()) {
+      conf.set("spark.executor.extraJavaOptions", forExecutors + " " + option.group());
+    }
+  }
+
   /** SparkSubmit has copied the submission's properties to the system properties. */
   private static void checkStartupProperties(SparkConf conf) {
     for (String name : STARTUP_PROPERTIES) {
@@ -102,6 +125,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
     // SparkContext adds options of its own, and SparkSubmit turns paths into URLs.
     String own = wanted;
     if (name.endsWith("Options")) {
+      own = ZONE_OPTION.matcher(own).replaceAll("");
       own = own.replace(JavaModuleOptions.defaultModuleOptions(), "");
       own = own.replaceAll("-Djava.net.preferIPv6Addresses=\\w+|-Ddev.ludovic.netlib\\S+", "");
     }

@@ -8,6 +8,7 @@ import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.OutputStream;
+import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.util.List;
@@ -15,8 +16,6 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.function.IntFunction;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FSInputStream;
 import org.apache.hadoop.fs.FileStatus;
@@ -36,13 +35,13 @@ public final class FileClient implements ExecutorPlugin {
   private static final String REMEDY = "use storage that all hosts share, such as S3, HDFS or NFS";
 
   /** The callers of these methods go on to open the copy without Hadoop. */
-  private static final String[] WANT_LOCAL_COPY = {".copyToLocalFile"};
+  static final String[] WANT_LOCAL_COPY = {".copyToLocalFile"};
 
-  /** Matches the directory in which Hadoop's FileOutputCommitter collects the files of a job. */
-  private static final Pattern UNCOMMITTED = Pattern.compile("(/.*?)/_temporary/\\d+/");
-
-  /** It is null unless the driver runs in cluster mode. */
+  /** It is null unless the driver has Hearth's plugin. */
   private static volatile PluginContext driver;
+
+  /** It is null unless the driver has SharedDisks. */
+  private static volatile ExecutorDisks disks;
 
   /** It is null if this executor can use the directory without help. */
   private static volatile String driverDir;
@@ -52,24 +51,35 @@ public final class FileClient implements ExecutorPlugin {
 
   @Override
   public void init(PluginContext context, Map<String, String> conf) {
-    String dir = conf.get("dir");
-    if (new File(dir, ".hearth-spark.properties").canWrite()) {
+    String dir = conf.get("dir"); // a driver in client mode serves no directory
+    if (dir != null && new File(dir, ".hearth-spark.properties").canWrite()) {
       sharedDir = dir;
     } else {
       driverDir = dir;
+    }
+    String driverTemp = conf.get(SharedDisks.DRIVER_TEMP);
+    if (driverTemp != null) {
+      disks = new ExecutorDisks(context, dir != null, driverTemp, sharedDir);
+      try {
+        disks.join();
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
     }
     driver = context;
   }
 
   public static boolean isRemote(FileSystem fs, Path path) throws IOException {
-    if (driver == null || path == null) {
-      return false;
+    return driver != null && path != null && nameInDriver(fs, path) != null;
+  }
+
+  /** Like isRemote, but it fails if the driver would not find a file that is created here. */
+  public static boolean isCreatedRemotely(FileSystem fs, Path path) throws IOException {
+    boolean isRemote = isRemote(fs, path);
+    if (!isRemote && disks != null) {
+      disks.requireShared(new Path(fs.getWorkingDirectory(), path).toUri().getPath());
     }
-    if (nameInDriver(fs, path) != null) {
-      return true;
-    }
-    requireSharedOutput(path);
-    return false;
+    return isRemote;
   }
 
   /** Only the driver knows whether a directory is complete, even if this executor can list it. */
@@ -83,55 +93,24 @@ public final class FileClient implements ExecutorPlugin {
   }
 
   /**
-   * Fails a task whose output the driver would never commit. The driver creates a job's directory
-   * for uncommitted files before any task runs, so a host that lacks it has another disk.
-   */
-  private static void requireSharedOutput(Path path) throws IOException {
-    Matcher match = UNCOMMITTED.matcher(path.toUri().getPath());
-    if (!match.lookingAt()) {
-      return;
-    }
-    File dir = new File(match.group());
-    if (dir.exists() || !isOnLocalDisk(dir)) {
-      return;
-    }
-    String inProgram = dir.getPath().replace(FileServer.DIR.getPath() + "/", "");
-    if (Boolean.TRUE.equals(ask("has-directory", ".", inProgram)) && !dir.exists()) {
-      throw new IOException(
-          "cannot write to "
-              + match.group(1)
-              + ", which this executor does not share with its driver; use a relative path, or "
-              + REMEDY);
-    }
-  }
-
-  /** A network file system may show a new directory late. */
-  private static boolean isOnLocalDisk(File file) {
-    while (!file.exists()) {
-      file = file.getParentFile();
-    }
-    try {
-      return Files.getFileStore(file.toPath()).type().matches("ext.|xfs|btrfs|zfs|tmpfs|overlay");
-    } catch (IOException e) { // the worker still warns of the files
-      return false;
-    }
-  }
-
-  /**
-   * Returns a path's name in the driver's directory, or null if the path is this host's.
+   * Returns a path's name in the driver's directory, or null if the path is this host's. The name
+   * of a path in a dataset that ExecutorDisks forwards is the absolute path.
    *
    * <p>Most relative paths arrive resolved by the driver. Some, such as that of
    * saveAsNewAPIHadoopFile, are resolved in the executor's directory. They mean the driver's files
    * too, unless the executor has its own entry of that name, for example from --files. The links to
    * its copy of the project do not count.
    */
-  private static String nameInDriver(FileSystem fs, Path path) {
+  private static String nameInDriver(FileSystem fs, Path path) throws IOException {
     String absolute = new Path(fs.getWorkingDirectory(), path).toUri().getPath();
     if (driverDir != null && (absolute + "/").startsWith(driverDir + "/")) {
       return "." + absolute.substring(driverDir.length());
     }
     String ownDir = FileServer.DIR.getPath() + "/";
     if (!absolute.startsWith(ownDir)) {
+      return disks != null && disks.isForwarded(absolute) ? absolute : null;
+    }
+    if (driverDir == null && sharedDir == null) { // client mode
       return null;
     }
     String name = absolute.substring(ownDir.length());

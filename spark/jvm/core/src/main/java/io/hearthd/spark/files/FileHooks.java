@@ -113,7 +113,12 @@ public final class FileHooks implements ClassFileTransformer {
     public void visitCode() {
       super.visitCode();
       Type[] args = Type.getArgumentTypes(descriptor);
-      String test = name.equals("listStatus") ? "isListedRemotely" : "isRemote";
+      String test = "isRemote";
+      if (name.equals("listStatus")) {
+        test = "isListedRemotely";
+      } else if (name.equals("createOutputStreamWithMode")) {
+        test = "isCreatedRemotely";
+      }
       visitInsn(Opcodes.ICONST_0);
       for (int i = 1; i < args.length && args[i].getDescriptor().equals(PATH); i++) {
         visitVarInsn(Opcodes.ALOAD, 0);

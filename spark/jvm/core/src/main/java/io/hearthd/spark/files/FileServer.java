@@ -42,9 +42,19 @@ public final class FileServer implements DriverPlugin {
   private SparkContext context;
   private RawLocalFileSystem hadoop;
 
+  /** In client mode, the server has only the datasets that SharedDisks has accepted. */
+  private final boolean clusterMode;
+
+  public FileServer(boolean clusterMode) {
+    this.clusterMode = clusterMode;
+  }
+
   @Override
   public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
+    if (!clusterMode) {
+      return Collections.emptyMap();
+    }
     guardProject();
     return Collections.singletonMap("dir", DIR.getPath());
   }
@@ -52,13 +62,13 @@ public final class FileServer implements DriverPlugin {
   private void guardProject() {
     try {
       Project.start(context);
-      ProjectFileSystem.install(context.hadoopConfiguration());
       Plugins.addExtension(context.conf(), ProjectRules.class);
+      DriverFileSystem.install(context.hadoopConfiguration(), ProjectFileSystem.class);
     } catch (IOException e) {
       boolean isNotebook = context.conf().contains("spark.hearth.connect.project");
       if (isNotebook || new File(".hearth/left-out").length() > 0L) {
         System.err.println(
-            "WARNING: Hearth: Spark will not notice if an input lacks files that were not sent: "
+            "WARNING: Hearth: Spark will not notice if a glob or an RDD lacks files that were not sent: "
                 + e.getMessage());
       }
     }
@@ -80,7 +90,8 @@ public final class FileServer implements DriverPlugin {
   /** Follows the links that the job has made, as the driver would, except to Hearth's files. */
   private File resolve(String name) throws IOException {
     File file = (name + "/").startsWith("./") ? new File(DIR, name) : asInProgram(name);
-    if (name.startsWith("/") || ("/" + name + "/").contains("/../") || isPrivate(file)) {
+    boolean isServed = name.startsWith("/") ? SharedDisks.isAccepted(name) : clusterMode;
+    if (!isServed || ("/" + name + "/").contains("/../") || isPrivate(file)) {
       throw new IOException(file + " is not among the job's files");
     }
     return file;
@@ -104,8 +115,6 @@ public final class FileServer implements DriverPlugin {
     switch (operation) {
       case "exists":
         return file.exists();
-      case "has-directory":
-        return asInProgram((String) args[0]).isDirectory();
       case "status":
         return new Status(file);
       case "list":

@@ -2,18 +2,12 @@ package io.hearthd.spark.files;
 
 import java.io.File;
 import java.io.IOException;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
-import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FileStatus;
-import org.apache.hadoop.fs.FileSystem;
-import org.apache.hadoop.fs.LocalFileSystem;
 import org.apache.hadoop.fs.LocatedFileStatus;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathFilter;
 import org.apache.hadoop.fs.RemoteIterator;
-import org.apache.hadoop.fs.permission.FsPermission;
 
 /**
  * The local file system of a cluster-mode driver. It asks Project before each read and write in the
@@ -23,39 +17,7 @@ import org.apache.hadoop.fs.permission.FsPermission;
  * reader fails instead of finding nothing, and an overwrite deletes the path first, as it would on
  * that machine.
  */
-public final class ProjectFileSystem extends LocalFileSystem {
-  /** Matches the directories that a writer creates in its dataset before it writes any rows. */
-  private static final Pattern STAGING =
-      Pattern.compile("(.*?)/(_temporary|_delta_log|\\.spark-staging-[^/]*|\\.hive-staging[^/]*)/");
-
-  /** The file system that this one has replaced, which is Hive's in most builds of Spark. */
-  private FileSystem original;
-
-  /** Replaces the instance in Hadoop's cache. A property would also reach the executors. */
-  static void install(Configuration conf) throws IOException {
-    if (conf.get("fs.file.impl") != null || conf.getBoolean("fs.file.impl.disable.cache", false)) {
-      throw new IOException("the job has configured its own local file system");
-    }
-    FileSystem original = FileSystem.getLocal(conf);
-    if (original instanceof ProjectFileSystem) {
-      return;
-    }
-    original.close(); // for a local file system, this only removes it from the cache
-    Configuration own = new Configuration(conf);
-    own.set("fs.file.impl", ProjectFileSystem.class.getName());
-    FileSystem cached = FileSystem.getLocal(own);
-    if (!(cached instanceof ProjectFileSystem)) {
-      throw new IOException("another thread is using the local file system");
-    }
-    ((ProjectFileSystem) cached).original = original;
-  }
-
-  /** Stays in Hadoop's cache, because many programs close the shared instance after each use. */
-  @Override
-  public void close() {
-    processDeleteOnExit();
-  }
-
+public final class ProjectFileSystem extends DriverFileSystem {
   private String nameOf(Path path) {
     return Project.nameOf(pathToFile(path).getPath());
   }
@@ -112,52 +74,45 @@ public final class ProjectFileSystem extends LocalFileSystem {
   @Override
   public FileStatus[] globStatus(Path pattern) throws IOException {
     Project.requireMatches(pathToFile(pattern).getPath());
-    return original.globStatus(makeQualified(pattern)); // it lists more than the pattern matches
+    return super.globStatus(pattern);
   }
 
   @Override
   public FileStatus[] globStatus(Path pattern, PathFilter filter) throws IOException {
     Project.requireMatches(pathToFile(pattern).getPath());
-    return original.globStatus(makeQualified(pattern), filter);
+    return super.globStatus(pattern, filter);
   }
 
   @Override
-  public boolean mkdirs(Path path) throws IOException {
-    beforeCreating(path);
-    return super.mkdirs(path);
+  void beforeWriting(String dataset) throws IOException {
+    beginWrite(dataset);
+    super.beforeWriting(dataset);
   }
 
-  @Override
-  public boolean mkdirs(Path path, FsPermission permission) throws IOException {
-    beforeCreating(path);
-    return super.mkdirs(path, permission);
-  }
-
-  private void beforeCreating(Path path) throws IOException {
-    Matcher match = STAGING.matcher(pathToFile(path).getPath() + "/");
-    if (match.lookingAt()) {
-      beginWrite(match.group(1));
-    }
+  /** Reports whether an absolute path comes from a relative one such as ../out. */
+  static boolean isOutside(String path) {
+    String around = FileServer.DIR.getParent() + "/";
+    return Project.nameOf(path) == null
+        && path.startsWith(around)
+        && !path.startsWith(around + "scratch/");
   }
 
   /** Takes the absolute path of a dataset. */
   static void beginWrite(String dataset) throws IOException {
-    String name = Project.nameOf(dataset);
-    String around = FileServer.DIR.getParent() + "/";
-    if (name == null && dataset.startsWith(around) && !dataset.startsWith(around + "scratch/")) {
+    if (isOutside(dataset)) {
       throw new IOException(
           "cannot write to ../"
-              + dataset.substring(around.length())
+              + dataset.substring(FileServer.DIR.getParent().length() + 1)
               + ", which is outside the cluster's copy of the project; use a path within the"
               + " project, or shared storage");
     }
-    Project.beginWrite(name);
+    Project.beginWrite(Project.nameOf(dataset));
   }
 
   @Override
   public boolean rename(Path from, Path to) throws IOException {
     Project.requireComplete(nameOf(from));
-    return original.rename(makeQualified(from), makeQualified(to));
+    return super.rename(from, to);
   }
 
   @Override
@@ -166,6 +121,7 @@ public final class ProjectFileSystem extends LocalFileSystem {
     if (name == null || !recursive) {
       return super.delete(path, recursive);
     }
+    EarlierRuns.startsAfresh(makeQualified(path));
     boolean wasMissing = isMissing(path);
     if (!wasMissing && !super.delete(path, true)) {
       return false;

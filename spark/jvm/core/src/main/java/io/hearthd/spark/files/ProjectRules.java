@@ -6,7 +6,6 @@ import java.io.IOError;
 import java.io.IOException;
 import java.net.URI;
 import org.apache.hadoop.fs.Path;
-import org.apache.spark.SparkEnv;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -104,17 +103,7 @@ public final class ProjectRules extends AbstractFunction1<SparkSessionExtensions
 
     /** A stream's logs are written through Hadoop's FileContext, and not its FileSystem. */
     private static void checkStream(WriteToStream stream) {
-      Path checkpoint = new Path(stream.resolvedCheckpointLocation());
-      String name = nameOf(checkpoint);
-      boolean supervised = SparkEnv.get().conf().getBoolean("spark.driver.supervise", false);
-      if (supervised && name != null) {
-        throw new IllegalArgumentException(
-            "the checkpoint of a supervised stream must not have the relative path '"
-                + name
-                + "', because a restarted driver has a new directory, and would read all input"
-                + " again; set checkpointLocation to a directory on shared storage");
-      }
-      beginWrite(checkpoint);
+      beginWrite(new Path(stream.resolvedCheckpointLocation()));
       String sink = stream.sink().toString();
       if (sink.startsWith(FILE_SINK)) {
         beginWrite(new Path(sink.substring(FILE_SINK.length(), sink.length() - 1)));

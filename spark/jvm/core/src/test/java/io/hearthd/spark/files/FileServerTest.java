@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** The server's directory is the module's, so these tests only read. */
 class FileServerTest {
   private static Object ask(String operation, String name) {
-    return new FileServer().receive(new Object[] {operation, name, new Object[0]});
+    return new FileServer(true).receive(new Object[] {operation, name, new Object[0]});
   }
 
   @ParameterizedTest

@@ -1,0 +1,131 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+// newWritesRig returns a cluster whose drivers and executors have separate disks, and Ann's project with
+// testdata/writes.py. The properties in /etc/writes.conf add Delta Lake if the release has it.
+func newWritesRig(t *testing.T, s e2e.SparkInstall) *rig {
+	t.Helper()
+	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
+	r.separateDriversFromExecutors(t)
+	properties := "spark.ui.enabled=false\nspark.sql.shuffle.partitions=1\nspark.cores.max=1\n" +
+		"spark.hadoop.fs.permissions.umask-mode=000\n" // Ann has another account on the workers
+	if strings.HasPrefix(s.Version, "4.1.") {
+		e2e.RunTool(t, "", "cp", "-r", e2e.RunInstaller(t, "tools/install-jars.sh"), r.shared+"/maven")
+		r.client.write(t, r.shared+"/ivy.xml", `<ivysettings><settings defaultResolver="mirror"/><resolvers>
+			<ibiblio name="mirror" m2compatible="true" root="file://`+r.shared+`/maven/"/></resolvers></ivysettings>`)
+		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/delta-lake.md"), "## Configure Spark for Delta", "properties")[0]
+		properties += regexp.MustCompile(` +`).ReplaceAllString(guide, "=") +
+			"\nspark.databricks.delta.snapshotPartitions=1\nspark.jars.ivySettings=" + r.shared + "/ivy.xml\n"
+	}
+	r.client.write(t, "/etc/writes.conf", properties)
+	r.client.write(t, "/etc/writes.py", e2e.ReadText(t, e2e.RepoPath("test/e2e/spark/testdata/writes.py")))
+	r.client.shell(t, rigSubmitter, "mkdir -p shop/sent "+r.shared+"/in; echo 1,1 >shop/sent/old.csv; "+
+		"cp /etc/writes.py shop; cp -r shop local; echo a >"+r.shared+"/in/first")
+	return r
+}
+
+// runCases runs a script in Ann's home directory until writes.py has finished. Each case has its own timeout.
+func (r *rig) runCases(t *testing.T, script string) {
+	t.Helper()
+	p := r.start(t, "bash", "-euc", script)
+	for seen := 0; !strings.Contains(p.Log(t), "ok all"); seen = strings.LastIndex(p.Log(t), "\nok ") + 2 {
+		p.AwaitLogAfter(t, seen, `\nok `)
+	}
+	p.Succeed(t)
+}
+
+func TestSparkDeployment_NothingPretendsToLast(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newWritesRig(t, s)
+		const submit = "hearth spark submit --project shop --properties-file /etc/writes.conf "
+		r.runCases(t, "cd local; "+rigSparkHome(s)+"/bin/spark-submit --master local --properties-file /etc/writes.conf "+
+			"writes.py local "+r.shared)
+		r.runCases(t, submit+"--name nightly --schedule @yearly shop/writes.py scheduled "+r.shared+
+			"; hearth schedule run --follow nightly")
+		r.runCases(t, "hearth schedule run --follow nightly")
+		// A user sets the variable to fill one day by hand.
+		r.runCases(t, submit+"--env HEARTH_SCHEDULED_TIME=2026-01-02T12:00:00Z shop/writes.py manual "+r.shared)
+	})
+}
+
+// The test follows the advice in the error, on hearth dev.
+func TestSparkDeployment_ScheduledTablesOnDev(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newRigHosts(t, rigOptions{installs: []e2e.SparkInstall{s}})
+		r.inProject(t, "SPARK_HOME="+rigSparkHome(s)+" exec hearth dev").AwaitLog(t, "The cluster is ready")
+		const schedule = "hearth spark submit --name daily --schedule @yearly "
+		got := r.inProject(t, `echo "CREATE TABLE IF NOT EXISTS revenue (amount INT); INSERT INTO revenue VALUES (42);
+			SELECT 'rows', count(*) FROM revenue;" >daily.sql
+			`+schedule+"daily.sql; ! hearth schedule run --follow daily").Succeed(t)
+		setting := regexp.MustCompile(`--conf (\S+)=DIR`).FindStringSubmatch(got)
+		if setting == nil {
+			t.Fatalf("the refusal names no setting:\n%s", e2e.Clip(got))
+		}
+		r.inProject(t, "mkdir ~/tables; "+schedule+"--conf "+setting[1]+"=$HOME/tables daily.sql").Succeed(t)
+		for _, want := range []string{`rows\t1\n`, `rows\t2\n`} {
+			wantMatches(t, r.inProject(t, "hearth schedule run --follow daily").Succeed(t), want)
+		}
+	})
+}
+
+func TestSparkDeployment_OutputIsNeverStranded(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newWritesRig(t, s)
+		r.runCases(t, "cp /etc/writes.conf spark.conf; hearth spark properties --out spark.conf; "+rigSparkHome(s)+
+			"/bin/spark-submit --properties-file spark.conf -c spark.driver.host="+r.client.public+" /etc/writes.py client "+r.shared)
+	})
+}
+
+// lateExecutorProgram overwrites /tmp/out while its only executor is on the driver's host. The first task of the write
+// then waits for the test, which replaces that executor with one on another host.
+const lateExecutorProgram = `import os, sys, time
+from pyspark.sql import SparkSession
+spark = SparkSession.builder.getOrCreate()
+waiting = sys.argv[1] + "/waiting"
+def wait(rows):
+    if not os.path.exists(waiting):
+        open(waiting, "w").close()
+        time.sleep(3600)
+    return rows
+rows = spark.createDataFrame(spark.sparkContext.parallelize([(n,) for n in range(10)], 1).mapPartitions(wait), "id long")
+rows.write.mode("overwrite").csv("/tmp/out")
+print("rows:", sum(len(open("/tmp/out/" + name).readlines()) for name in os.listdir("/tmp/out") if name.startswith("part-")))
+`
+
+func TestSparkDeployment_LateExecutorFinishesAnOverwrite(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
+		r.drain(t, r.hosts[1])
+		r.drain(t, r.hosts[2])
+		r.client.write(t, "/etc/late.py", lateExecutorProgram)
+		job := r.start(t, "hearth", "spark", "submit", "--total-executor-cores", "1", "-c", "spark.ui.enabled=false", "/etc/late.py", r.shared)
+		e2e.Eventually(t, e2e.SparkWithin, "the first task runs", func() string {
+			if _, err := os.Stat(r.shared + "/waiting"); err != nil && job.Running() {
+				return err.Error()
+			}
+			return ""
+		})
+		r.operate(t, "worker", "undrain", r.hosts[1].name)
+		r.drain(t, r.hosts[0]) // the driver keeps running
+		for _, pid := range r.hosts[0].PIDs(t) {
+			if slices.Contains(proc.Cmdline(pid), "--executor-id") {
+				_ = syscall.Kill(pid, syscall.SIGKILL) // it may have just exited
+			}
+		}
+		wantMatches(t, job.Succeed(t), `rows: 10\n`)
+		r.hosts[1].shell(t, "root", "ls -d /var/lib/hearth-work/app-*") // it has run an executor
+	})
+}
