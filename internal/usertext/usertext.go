@@ -32,29 +32,63 @@ func (e TooLargeError) Error() string {
 
 // ReadFile is Read for a file or a named pipe. Its errors name the path, and match fs.ErrNotExist if that is missing.
 func ReadFile(path string, limit int64, comments ...*regexp.Regexp) (string, error) {
-	f, err := os.Open(path)
+	data, err := ReadFileBytes(path, limit)
 	if err != nil {
 		return "", err
 	}
-	defer f.Close()
-	text, err := Read(f, limit, comments...)
-	if _, namesPath := errors.AsType[*fs.PathError](err); err != nil && !namesPath {
+	text, err := Decode(data, comments...)
+	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	return text, err
+	return text, nil
+}
+
+// ReadFileBytes is ReadFile without Decode, for a caller that decodes the bytes later.
+func ReadFileBytes(path string, limit int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := readBytes(f, limit)
+	if _, namesPath := errors.AsType[*fs.PathError](err); err != nil && !namesPath {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return data, err
 }
 
 // Read is Decode for all of r. It returns a TooLargeError as soon as it has read more than limit bytes, which are
 // counted before decoding.
 func Read(r io.Reader, limit int64, comments ...*regexp.Regexp) (string, error) {
-	data, err := io.ReadAll(io.LimitReader(r, limit+1))
+	data, err := readBytes(r, limit)
 	if err != nil {
 		return "", err
 	}
-	if int64(len(data)) > limit {
-		return "", TooLargeError{limit}
-	}
 	return Decode(data, comments...)
+}
+
+func readBytes(r io.Reader, limit int64) ([]byte, error) {
+	if IsLarger(r, limit) {
+		return nil, TooLargeError{limit}
+	}
+	data, err := io.ReadAll(io.LimitReader(r, limit+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(data)) > limit {
+		return nil, TooLargeError{limit}
+	}
+	return data, nil
+}
+
+// IsLarger reports whether r is a regular file of more than limit bytes, which can be refused without reading it.
+func IsLarger(r io.Reader, limit int64) bool {
+	f, ok := r.(fs.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular() && info.Size() > limit
 }
 
 // HashComment matches a comment from "#" to the end of its line, as in a shell script or a requirements file.

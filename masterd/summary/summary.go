@@ -3,6 +3,7 @@ package summary
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/hearthd/hearth/fsm"
@@ -30,8 +31,11 @@ type State struct {
 }
 
 // Inspect verifies a snapshot as a restore would, and describes it.
-func Inspect(snapshot []byte) (State, error) {
-	v, err := fsm.ReadSnapshot(bytes.NewReader(snapshot))
+func Inspect(snapshot []byte) (State, error) { return Read(bytes.NewReader(snapshot)) }
+
+// Read is Inspect for a stream. If it succeeds, it has read all of r.
+func Read(r io.Reader) (State, error) {
+	v, err := fsm.ReadSnapshot(r)
 	if err != nil {
 		return State{}, err
 	}

@@ -25,12 +25,12 @@ func Runner() model.File { return model.File{Name: ".hearth-run.py", Mode: 0o600
 // NotebookRequirements are the libraries that Runner needs for a notebook.
 const NotebookRequirements = "nbclient>=0.7\nipykernel>=6"
 
-// maxNotebookBytes leaves room for the saved outputs, which are not sent.
-const maxNotebookBytes = 256 << 20
+// MaxNotebookBytes leaves room for the saved outputs, which are not sent.
+const MaxNotebookBytes = 256 << 20
 
 // CheckNotebook fails unless a file is a Jupyter notebook with Python code. It returns that code.
 func CheckNotebook(location string) (code string, err error) {
-	text, err := usertext.ReadFile(location, maxNotebookBytes)
+	text, err := usertext.ReadFile(location, MaxNotebookBytes)
 	if err != nil {
 		return "", err
 	}
@@ -47,15 +47,17 @@ func CheckNotebook(location string) (code string, err error) {
 	if language := notebook.Metadata.Kernelspec.Language; language != "" && !strings.EqualFold(language, "python") {
 		return "", fmt.Errorf("%s is a notebook for %q, but only Python notebooks can run as jobs", location, language)
 	}
+	var all strings.Builder
 	for _, cell := range notebook.Cells {
 		lines := []string{""}
 		if json.Unmarshal(cell.Source, &lines[0]) != nil {
 			_ = json.Unmarshal(cell.Source, &lines) // nbformat reports anything else
 		}
 		if cell.Type == "code" {
-			code += strings.Join(lines, "") + "\n"
+			all.WriteString(strings.Join(lines, "") + "\n")
 		}
 	}
+	code = all.String()
 	if strings.TrimSpace(code) == "" {
 		return "", fmt.Errorf("%s has no code to run; save the notebook first", location)
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,11 +20,12 @@ import (
 )
 
 const (
-	// maxIncludeDepth ends a cycle of requirements files.
-	maxIncludeDepth = 16
-	// includeTimeout and maxIncludeBytes bound the download of an included file.
-	includeTimeout  = time.Minute
-	maxIncludeBytes = 16 << 20
+	// maxIncludes bounds the files that one environment includes, because each may include the next several times.
+	maxIncludes = 256
+	// maxFileBytes bounds a requirements file, and also all the files that it includes.
+	maxFileBytes = 1 << 20
+	// includeTimeout bounds the download of an included file.
+	includeTimeout = time.Minute
 )
 
 // pipVariable is the only form of a variable that pip expands.
@@ -44,8 +46,8 @@ type requirementsFile struct {
 	location    string
 	base        string // of relative packages; as in pip, it is the current directory for a usersFile
 	source      source
-	constraints bool // it was named with -c
-	depth       int
+	constraints bool     // it was named with -c
+	parents     []string // the locations of the files that include it
 }
 
 // expand returns the lines of the file's text, without includes and local packages.
@@ -97,18 +99,25 @@ func (f requirementsFile) expandLine(ctx context.Context, line string) (lines []
 
 func (f requirementsFile) include(ctx context.Context, o model.PipOption) ([]string, error) {
 	other := f
-	other.location, other.constraints, other.depth = f.sibling(o.Value), o.Name == "--constraint", f.depth+1
+	other.location, other.constraints = f.sibling(o.Value), o.Name == "--constraint"
+	other.parents = append(slices.Clip(f.parents), f.location)
 	readsThisHost := !isRemote(other.location) || strings.Contains(o.Value, "${")
 	if isRemote(f.location) && readsThisHost {
 		return nil, fmt.Errorf("%s %s: a downloaded file must not read your files or variables; "+
 			"include a local copy", o.Name, o.Value)
 	}
-	if other.depth > maxIncludeDepth {
+	if slices.Contains(other.parents, other.location) {
 		return nil, fmt.Errorf("%s includes itself; remove that line", o.Value)
 	}
 	text, err := readText(ctx, expandVariables(other.location))
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", o.Name, o.Value, err)
+	}
+	f.reader.includes++
+	f.reader.includedBytes += len(text)
+	if f.reader.includes > maxIncludes || f.reader.includedBytes > maxFileBytes {
+		return nil, fmt.Errorf("%s %s: requirements may include at most %d files with %d MiB in total; merge some",
+			o.Name, o.Value, maxIncludes, maxFileBytes>>20)
 	}
 	return other.expand(ctx, text)
 }
@@ -169,7 +178,7 @@ func readText(ctx context.Context, location string) (string, error) {
 		}
 		return usertext.Decode(data, usertext.HashComment)
 	}
-	return usertext.ReadFile(location, maxIncludeBytes, usertext.HashComment)
+	return usertext.ReadFile(location, maxFileBytes, usertext.HashComment)
 }
 
 func download(ctx context.Context, location string) ([]byte, error) {
@@ -188,5 +197,5 @@ func download(ctx context.Context, location string) ([]byte, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the server responded with %s", resp.Status)
 	}
-	return io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxIncludeBytes))
+	return io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxFileBytes))
 }

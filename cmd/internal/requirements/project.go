@@ -55,11 +55,15 @@ func readTOML(path string, v any) error {
 }
 
 func decodeTOML(path string, v any) (toml.MetaData, error) {
-	text, err := usertext.ReadFile(path, maxIncludeBytes)
+	limit := int64(maxTOMLBytes)
+	if filepath.Ext(path) == ".lock" {
+		limit = maxLockBytes
+	}
+	text, err := usertext.ReadFile(path, limit)
 	if err != nil {
 		return toml.MetaData{}, err
 	}
-	keys, err := toml.Decode(text, v)
+	keys, err := parseTOML(text, v)
 	if err != nil {
 		return keys, fmt.Errorf("%s: %w", path, err)
 	}

@@ -50,6 +50,8 @@ type Reader struct {
 	wheels  []*wheel // to upload
 	version string   // of Python, from the first project that names one
 
+	includes, includedBytes int // what requirements files have included so far
+
 	dir    string          // from which uv would search for its configuration
 	base   string          // of the relative packages in a requirements file; empty for the current directory
 	script string          // the absolute path of the file with inline

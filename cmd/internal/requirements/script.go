@@ -8,10 +8,11 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/BurntSushi/toml"
-
 	"github.com/hearthd/hearth/internal/usertext"
 )
+
+// MaxScriptBytes bounds a Python script that is submitted, which the CLI searches for its dependencies.
+const MaxScriptBytes = 16 << 20
 
 var (
 	// scriptBlock captures the comment lines of inline metadata (PEP 723).
@@ -25,7 +26,7 @@ func inlineMetadata(script string) string {
 	if err != nil || !info.Mode().IsRegular() || filepath.Ext(script) != ".py" {
 		return ""
 	}
-	data, _ := os.ReadFile(script)                              // the upload or the job reports it
+	data, _ := usertext.ReadFileBytes(script, MaxScriptBytes)   // the submission reports the error
 	m := scriptBlock.FindStringSubmatch(usertext.Lenient(data)) // a script may declare any encoding
 	if m == nil {
 		return ""
@@ -44,7 +45,12 @@ func (r *Reader) ReadScript(ctx context.Context, script string) (Environment, er
 		Dependencies   []string
 		Tool           struct{ UV *uvTable }
 	}
-	if _, err := toml.Decode(inlineMetadata(script), &inline); err != nil {
+	block := inlineMetadata(script)
+	if len(block) > maxTOMLBytes {
+		return Environment{}, fmt.Errorf("the block `# /// script` of %s: %w",
+			script, usertext.TooLargeError{Limit: maxTOMLBytes})
+	}
+	if _, err := parseTOML(block, &inline); err != nil {
 		return Environment{}, fmt.Errorf("the block `# /// script` of %s: %w", script, err)
 	}
 	r.version = versionRange(inline.RequiresPython)

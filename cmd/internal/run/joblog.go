@@ -87,13 +87,16 @@ func (l *joblog) prepare(keep, readOnly bool) error {
 
 // read loads the entries and returns the size of the log without a torn last line.
 func (l *joblog) read() (size int64, err error) {
-	r := bufio.NewReader(l.file)
+	r := bufio.NewReaderSize(l.file, maxJoblogLine)
 	for n := 1; ; n++ {
-		line, err := r.ReadString('\n')
+		data, err := r.ReadSlice('\n')
+		line := string(data)
 		isJoblog := size > 0 || strings.HasPrefix(joblogHeader, line)
 		switch {
 		case errors.Is(err, io.EOF) && isJoblog:
 			return size, nil
+		case errors.Is(err, bufio.ErrBufferFull):
+			return 0, fmt.Errorf("line %d has more than %d MiB; name another file", n, maxJoblogLine>>20)
 		case err != nil && !errors.Is(err, io.EOF):
 			return 0, err
 		}

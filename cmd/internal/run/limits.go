@@ -12,6 +12,8 @@ const (
 	MaxCombinations = 10_000_000
 	// MaxSourceInputs limits the inputs per source when several sources must be held in memory.
 	MaxSourceInputs = 1_000_000
+	// maxJoblogLine leaves room for the command of the largest task.
+	maxJoblogLine = 16 << 20
 	// maxReadAhead limits how far, with KeepOrder, tasks may run ahead of the next one to print.
 	maxReadAhead = 16384
 	// maxHeldBytes limits out-of-order output held in memory. The rest goes to temporary files.

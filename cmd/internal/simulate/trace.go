@@ -83,6 +83,10 @@ func ReadTrace(r io.Reader) (*Trace, error) {
 }
 
 func decompress(r io.Reader) (data []byte, err error) {
+	errTooLarge := fmt.Errorf("%w: the limit is %d bytes; replay a part of it", model.ErrTooLarge, maxTraceBytes)
+	if usertext.IsLarger(r, maxTraceBytes) {
+		return nil, errTooLarge
+	}
 	buffered := bufio.NewReader(r)
 	r = buffered
 	if magic, _ := buffered.Peek(2); string(magic) == "\x1f\x8b" {
@@ -91,9 +95,14 @@ func decompress(r io.Reader) (data []byte, err error) {
 			return nil, err
 		}
 	}
-	data, err = io.ReadAll(io.LimitReader(r, maxTraceBytes+1))
+	// The limit is high, so binary data is refused by its start.
+	buffered = bufio.NewReader(r)
+	if start, _ := buffered.Peek(1 << 10); strings.Contains(usertext.Lenient(start), "\x00") {
+		return nil, fmt.Errorf("%w: it has a NUL byte, so it is not text in UTF-8", model.ErrInvalid)
+	}
+	data, err = io.ReadAll(io.LimitReader(buffered, maxTraceBytes+1))
 	if len(data) > maxTraceBytes {
-		return nil, fmt.Errorf("%w: the limit is %d bytes; replay a part of it", model.ErrTooLarge, maxTraceBytes)
+		return nil, errTooLarge
 	}
 	return data, err
 }

@@ -242,10 +242,8 @@ func connectConfig(c config.SparkConnect) (masterd.ConnectConfig, error) {
 		StartTimeout: c.StartTimeout,
 	}
 	if c.PropertiesFile != "" {
-		data, err := os.ReadFile(c.PropertiesFile)
-		if err == nil {
-			servers.Properties, err = sparkconf.Parse(data)
-		}
+		var err error
+		servers.Properties, err = sparkconf.ReadFile(c.PropertiesFile)
 		if err != nil {
 			return masterd.ConnectConfig{}, fmt.Errorf("spark.connect_properties_file: %w", err)
 		}

@@ -143,15 +143,20 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 	f.addCommonProperties(cmd, given)
 	ps.add(checkClusterMode(given))
 	props := f.defaults(env, ps)
+	warnOfFileSyntax(cmd, props)
 	if props[remoteProperty] != "" || config.Getenv(env, "SPARK_REMOTE") != "" {
 		warnf(cmd, "%s and SPARK_REMOTE have no effect in cluster mode", remoteProperty)
 	}
 	maps.Copy(props, given)
-	for _, key := range slices.Sorted(maps.Keys(props)) {
-		if !strings.HasPrefix(key, "spark.") {
+	isSparks := func(key string) bool { return strings.HasPrefix(key, "spark.") }
+	const mostNamed = 10 // a wrong file has one for each line
+	for i, key := range slices.DeleteFunc(slices.Sorted(maps.Keys(props)), isSparks) {
+		if i < mostNamed {
 			warnf(cmd, "ignoring property %q, whose name does not start with spark.", key)
-			delete(props, key)
+		} else if i == mostNamed {
+			warnf(cmd, "ignoring more such properties; check that --properties-file names the right file")
 		}
+		delete(props, key)
 	}
 	warnSparkEnv(cmd, env, props)
 	return props
@@ -224,13 +229,15 @@ func (f *sparkFlags) defaults(env []string, ps *problems) map[string]string {
 }
 
 func loadProperties(into map[string]string, path string) error {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	props, err := sparkconf.Parse(data)
+	props, err := sparkconf.ReadFile(path)
 	maps.Copy(into, props)
-	return wrapFlag(path, err)
+	return err
+}
+
+func warnOfFileSyntax(cmd *cobra.Command, fromFile map[string]string) {
+	for _, warning := range sparkconf.FileWarnings(fromFile) {
+		warnf(cmd, "%s", warning)
+	}
 }
 
 // sparkConfFile returns the path of a file in Spark's configuration directory, or "" if there is none.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/cmd/internal/requirements"
 	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
@@ -48,7 +49,10 @@ func (f *sparkFlags) setProgram(
 		req.Resource = f.ship("application", locate(cmd, application), ps)
 	}
 	if path.Ext(application) == ".py" {
-		text, _ := os.ReadFile(f.python.script) // it may be a URL
+		text, err := usertext.ReadFileBytes(f.python.script, requirements.MaxScriptBytes)
+		if _, tooLarge := errors.AsType[usertext.TooLargeError](err); tooLarge { // otherwise it may be a URL
+			ps.add(err)
+		}
 		if _, err := usertext.Decode(text); err == nil && bytes.Contains(text, []byte{0}) {
 			ps.add(fmt.Errorf("application %q is in UTF-16, which Python cannot read; save it as UTF-8", application))
 		}
@@ -72,7 +76,7 @@ func (f *sparkFlags) setProgram(
 
 // copyWithoutOutputs returns the path of a temporary copy of a notebook, which has the same name.
 func (f *sparkFlags) copyWithoutOutputs(notebook string, ps *problems) string {
-	data, _ := os.ReadFile(notebook) // project.CheckNotebook reports the error
+	data, _ := usertext.ReadFileBytes(notebook, project.MaxNotebookBytes) // project.CheckNotebook reports the error
 	dir, err := f.python.reader.TempDir()
 	if err != nil {
 		ps.add(err)

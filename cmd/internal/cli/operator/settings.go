@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -177,7 +176,7 @@ func parseAssignments(args []string) (map[string]string, error) {
 }
 
 // settingsToSet returns the settings in the arguments, over those in a properties file unless file is empty.
-func settingsToSet(file string, args []string) (map[string]string, error) {
+func settingsToSet(stderr io.Writer, file string, args []string) (map[string]string, error) {
 	given, err := parseAssignments(args)
 	switch {
 	case err != nil:
@@ -187,13 +186,12 @@ func settingsToSet(file string, args []string) (map[string]string, error) {
 	case file == "":
 		return given, nil
 	}
-	data, err := os.ReadFile(file)
+	values, err := sparkconf.ReadFile(file)
 	if err != nil {
 		return nil, cmdutil.Usagef("--properties-file: %v", err)
 	}
-	values, err := sparkconf.Parse(data)
-	if err != nil {
-		return nil, cmdutil.Usagef("--properties-file %s: %v", file, err)
+	for _, warning := range sparkconf.FileWarnings(values) {
+		_, _ = fmt.Fprintln(stderr, "hearth: warning: "+warning)
 	}
 	if len(values) == 0 {
 		return nil, cmdutil.Usagef("--properties-file %s: it has no settings; write one NAME VALUE per line", file)
@@ -263,7 +261,7 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 		"arguments override it, and settings that it omits stay as they are")
 	var values map[string]string
 	set.Args = func(_ *cobra.Command, args []string) (err error) {
-		values, err = settingsToSet(*file, args)
+		values, err = settingsToSet(s.Err, *file, args)
 		return err
 	}
 	set = cmdutil.ClientCommand(s, set, func(

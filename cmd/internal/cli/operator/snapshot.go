@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -174,12 +175,17 @@ func (v SnapshotView) printRestored(w io.Writer) error {
 }
 
 func readSnapshot(path string) ([]byte, SnapshotView, error) {
-	data, err := os.ReadFile(path)
+	f, err := os.Open(path)
 	if err != nil {
 		return nil, SnapshotView{}, err
 	}
-	v, err := inspect(path, data)
-	return data, v, err
+	defer f.Close()
+	var data bytes.Buffer // a wrong file is refused after its first bytes
+	state, err := summary.Read(io.TeeReader(f, &data))
+	if err != nil {
+		return nil, SnapshotView{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return data.Bytes(), SnapshotView{Version: api.ViewVersion, File: path, Bytes: data.Len(), State: state}, nil
 }
 
 func inspect(path string, data []byte) (SnapshotView, error) {
