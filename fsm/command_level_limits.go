@@ -16,8 +16,10 @@ const (
 
 func (t *tx) atBaseLevel() bool { return t.meta.featureLevel <= BaseFeatureLevel }
 
-func (t *tx) maxTokens() int {
-	if t.atBaseLevel() {
+func (t *tx) maxTokens() int { return t.meta.maxTokens() }
+
+func (m *meta) maxTokens() int {
+	if m.featureLevel <= BaseFeatureLevel {
 		return level1MaxTokens
 	}
 	return model.MaxTokens

@@ -67,3 +67,15 @@ func TestSetSettings_RejectsTheSpellingsThatItAlwaysHas(t *testing.T) {
 		w.rejected(setting(pair[0], pair[1]), model.RejectInvalid)
 	}
 }
+
+// Older masters would refuse the resulting snapshot.
+func TestFeatureLevel_RestoreKeepsTheLimitOnTokens(t *testing.T) {
+	t.Parallel()
+	old, rebuilt := newCluster(t, "prod"), newCluster(t, "new")
+	old.f.check = false // it takes quadratic time
+	for i := range level1MaxTokens {
+		old.must(createToken(fmt.Sprint("n", i), model.RoleViewer, 0))
+	}
+	rebuilt.must(createToken("more", model.RoleOperator, 0))
+	rebuilt.restoreRefused(old.v(), "the limit is 1024")
+}

@@ -116,7 +116,7 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 	}
 	f.batch++
 	t := begin(cur, index, f.batch)
-	t.selectRules(batch.GetEarly())
+	t.selectRules(batch)
 	cmds := batch.GetCommands()
 	t.expect(len(cmds))
 	out := Outcome{Results: make([]Result, len(cmds))}

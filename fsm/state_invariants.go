@@ -415,8 +415,8 @@ func (c *checker) checkDriver(d *model.Job) {
 // checkAccess checks the audit trail and the tokens.
 func (c *checker) checkAccess() {
 	c.checkAudit()
-	if c.s.tokens.n > model.MaxTokens {
-		c.bad("%d tokens, the limit is %d", c.s.tokens.n, model.MaxTokens)
+	if limit := c.s.meta.maxTokens(); c.s.tokens.n > limit {
+		c.bad("%d tokens, the limit is %d", c.s.tokens.n, limit)
 	}
 	c.s.tokens.tree.walk(func(k string, en *entry[model.Token]) bool {
 		t := en.rec

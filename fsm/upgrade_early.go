@@ -23,7 +23,7 @@ import (
 // as today's, but other fields and rules, so an Origin recognizes it by its content.
 //
 // The masters of a cluster took their snapshots at different entries, and must still reach the same state hash. So no
-// master converts the records that it has loaded. Each first replays the entries that MarkEarly has marked, under
+// master converts the records that it has loaded. Each first replays the entries that have Origin.Mark, under
 // their own rules, and converts the result at the first entry that this version has written. Until then, meta.early
 // is set.
 
@@ -31,10 +31,20 @@ import (
 
 // Origin works out which form of format 1 a snapshot and a log have. Data that shows neither form has the same
 // meaning in both. Data that shows both was last opened by a version of today's form, whose outcomes stand.
-type Origin struct{ early, current bool }
+type Origin struct{ early, current, earlySnapshot bool }
 
-// Early reports whether the entries of the log need MarkEarly.
+// Early reports whether the data is in the early form, which no earlier version may open once it is marked.
 func (o *Origin) Early() bool { return o.early && !o.current }
+
+// Mark returns the bytes to append to each command entry of the log, or nil if the log needs no conversion. Appending
+// them twice has the same meaning.
+func (o *Origin) Mark() []byte {
+	if !o.Early() && !o.earlySnapshot {
+		return nil
+	}
+	mark, _ := proto.Marshal(&replogv1.Batch{Early: o.Early(), TakenOver: !o.Early()}) // bools cannot fail
+	return mark
+}
 
 // AddSnapshot verifies a snapshot. Its errors are those of ReadSnapshot.
 func (o *Origin) AddSnapshot(r io.Reader) error {
@@ -42,8 +52,12 @@ func (o *Origin) AddSnapshot(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	o.early = o.early || s.meta.early
+	o.early, o.earlySnapshot = o.early || s.meta.early, s.meta.early
 	o.current = o.current || s.uids.n > 0 || s.meta.featureLevel > BaseFeatureLevel
+	s.masters.walk(nil, func(m *model.Master) bool {
+		o.addVersion(m.Version)
+		return true
+	})
 	s.jobs.walk(nil, func(j *model.Job) bool {
 		o.addSpec(j.Spec)
 		return true
@@ -77,6 +91,8 @@ func (o *Origin) addField(field protopath.Values) error {
 	switch m := message.Interface().(type) {
 	case *replogv1.SignIn:
 		o.add(m.GetAsOfIndex() == 0)
+	case *replogv1.Master:
+		o.addVersion(m.GetVersion())
 	case *replogv1.CreateToken:
 		o.current = o.current || m.GetSamePerson()
 	case *replogv1.RaiseFeatureLevel:
@@ -94,14 +110,14 @@ func (o *Origin) addSpec(spec model.JobSpec) {
 	o.early = o.early || earlyServerClass(spec) != ""
 }
 
-func (o *Origin) add(early bool) {
-	o.early, o.current = o.early || early, o.current || !early
+// addVersion decides alike on all masters, but only a binary that was built in a Git clone has its commit in its version.
+func (o *Origin) addVersion(version string) {
+	o.early = o.early || strings.Contains(version, "-1b76cdd15059")
+	o.current = o.current || strings.Contains(version, "-7fe250dc1015")
 }
 
-// MarkEarly returns a log entry to which the rules of the early form apply. Marking it twice has the same meaning.
-func MarkEarly(entry []byte) []byte {
-	mark, _ := proto.Marshal(&replogv1.Batch{Early: true}) // a bool cannot fail
-	return slices.Concat(entry, mark)
+func (o *Origin) add(early bool) {
+	o.early, o.current = o.early || early, o.current || !early
 }
 
 // Converting reports whether the state is still in the early form. Its hash then differs from that of a master which
@@ -133,11 +149,11 @@ func (t *tx) needsEarlyUpgrade() bool {
 
 // --- replaying an early log ---
 
-// selectRules prepares a transaction for an entry that is marked as early, or is not.
-func (t *tx) selectRules(early bool) {
+// selectRules prepares a transaction for a log entry. nil stands for a new entry.
+func (t *tx) selectRules(entry *replogv1.Batch) {
 	wasEarly := t.meta.early
-	t.meta.early = early
-	if wasEarly && !early {
+	t.meta.early = entry.GetEarly()
+	if wasEarly && !entry.GetEarly() && !entry.GetTakenOver() {
 		t.upgradeEarly()
 	}
 }
@@ -273,7 +289,7 @@ func (v *View) Upgraded() *View {
 		return v
 	}
 	t := begin(v.s, v.Index(), upgradeBatch)
-	t.selectRules(false)
+	t.selectRules(nil)
 	return &View{s: t.commit()}
 }
 
@@ -313,40 +329,38 @@ func (t *tx) authenticatedUsers() (users []string) {
 			users = append(users, j.Principal)
 		}
 	}
-	if len(users) == 0 { // a cluster without authentication can remove users too
-		return nil
-	}
-	for _, r := range t.removals.collect(nil) {
-		users = append(users, r.User)
-	}
 	return users
 }
 
-// confirmIdentities takes the provider's latest answer about each person from the audit log. Without that, everybody
-// would count as refused.
+// confirmIdentities gives each identity the state that today's rules would have given it, as far as the audit log
+// tells. Without that, everybody would count as refused by the provider.
 func (t *tx) confirmIdentities() {
-	signIns, links := map[string]*model.AuditLine{}, map[string]*model.AuditLine{}
-	const signInAs = "sign in as "
-	for _, line := range t.audit.collect(nil) {
-		switch {
-		case line.Refused():
-		case strings.HasPrefix(line.Action, signInAs):
-			signIns[line.Principal] = line
-		case line.Action == "link user":
-			user, _, _ := strings.Cut(line.Object, ", subject ")
-			links[user] = line
-		}
-	}
 	settings := *t.meta.settings
 	settings.Identities = slices.Clone(settings.Identities)
+	byUser := make(map[string]*model.Identity, len(settings.Identities))
 	for i := range settings.Identities {
 		id := &settings.Identities[i]
-		id.ConfirmedWall = max(id.ConfirmedWall, 1) // long ago, if the audit log no longer says when
-		if line, ok := signIns[id.User]; ok {
-			id.Role, _ = model.ParseRole(strings.TrimPrefix(line.Action, signInAs)) // RoleNone if it fails
+		id.Role, id.ConfirmedWall, id.ChangeIndex = model.RoleNone, 1, 0 // long ago, unless a line says when
+		byUser[id.User] = id
+	}
+	linkedTo := map[string]string{}
+	for _, line := range t.audit.collect(nil) {
+		role, isSignIn := strings.CutPrefix(line.Action, "sign in as ")
+		_, revokedOf, _ := strings.Cut(line.Action, " token of ")
+		linked, subject, _ := strings.Cut(line.Object, ", subject ")
+		switch {
+		case line.Refused():
+		case isSignIn && byUser[line.Principal] != nil:
+			id := byUser[line.Principal]
+			id.Role, _ = model.ParseRole(role) // RoleNone if it fails
 			id.ConfirmedWall = line.Wall
-		} else if line, ok := links[id.User]; ok {
-			id.ConfirmedWall, id.ChangeIndex = line.Wall, line.Index
+		case line.Action == "link user" && byUser[linked] != nil && linkedTo[linked] != subject:
+			linkedTo[linked] = subject
+			byUser[linked].ConfirmedWall, byUser[linked].ChangeIndex = line.Wall, line.Index
+		case line.Action == "remove user":
+			delete(linkedTo, line.Object)
+		case byUser[revokedOf] != nil:
+			byUser[revokedOf].ChangeIndex = line.Index
 		}
 	}
 	t.replaceSettings(settings)

@@ -34,11 +34,13 @@ func (w *world) earlyEntry(c *replogv1.Command) []byte {
 	return entry
 }
 
+func markedEarly(entry []byte) []byte { return slices.Concat(entry, (&Origin{early: true}).Mark()) }
+
 // doEarly applies a command from a converted log.
 func (w *world) doEarly(c *replogv1.Command) Result {
 	w.t.Helper()
 	w.index++
-	out, err := w.f.Apply(w.index, MarkEarly(w.earlyEntry(c)))
+	out, err := w.f.Apply(w.index, markedEarly(w.earlyEntry(c)))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -177,7 +179,9 @@ func earlyTeam() []*replogv1.Command {
 		createToken("ann", model.RoleSubmitter, 0), revokeToken(hashOf("ann")),
 		createToken("carl", model.RoleSubmitter, 0), removeUser("carl"),
 		asSubmitter("dora", "certificate", regApp(serviceSpec(1))),
-		linkUser("eve", "5"), setSecret("dora", "db", "1", ""),
+		setSecret("dora", "db", "1", ""), removeUser("nobody"),
+		linkUser("eve", "5"), linkUser("eve", ""), linkUser("finn", "6"), linkUser("finn", "7"),
+		createToken("eve", model.RoleSubmitter, 0), revokeToken(hashOf("eve")),
 	}
 }
 
@@ -223,6 +227,25 @@ func TestEarlyState_AgreesWithAMasterThatHasNotConverted(t *testing.T) {
 	converted.must(regMaster("m1", "a:1"))
 	unaware.must(regMaster("m1", "a:1"))
 	sameState(t, unaware.v(), converted.v())
+}
+
+// Commit 7fe250dc could open an early snapshot that had no secret. Its masters have not converted it, and may still run.
+func TestEarlySnapshot_StaysAsALaterVersionHasTakenItOver(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.mustEarly(createToken("ann", model.RoleSubmitter, 0))
+	entry, _ := EncodeBatch([]*replogv1.Command{signIn("1", "bob", "first")})
+	var origin Origin
+	if err := errors.Join(origin.AddSnapshot(bytes.NewReader(w.snapshot())), origin.AddEntry(entry)); err != nil || origin.Early() {
+		t.Fatalf("got %v and early = %t, want neither", err, origin.Early())
+	}
+	w = w.restarted()
+	if _, err := w.f.Apply(w.index+1, slices.Concat(entry, origin.Mark())); err != nil {
+		t.Fatal(err)
+	}
+	if v := w.v(); v.s.uids.n != 1 || v.Converting() {
+		t.Errorf("got %d claims (converting: %t), want only that of the later version", v.s.uids.n, v.Converting())
+	}
 }
 
 func TestEarlyBackup_ClaimsTheUIDsOfItsUsers(t *testing.T) {
@@ -279,15 +302,22 @@ func TestOrigin_RecognizesTheForm(t *testing.T) {
 		spec.Profile.MinCores, spec.Profile.Overhead.BaseMiB, spec.Profile.MinOverheadMiB = 1, 400, minOverheadMiB
 		return current(regApp(spec))
 	}
+	stamped := func(version string) *replogv1.Command {
+		c := regMaster("m1", "a:1")
+		c.GetRegisterMaster().GetMaster().Version = version
+		return c
+	}
 	earlySignIn := w.earlyEntry(signIn("1", "ann", "first"))
 	for name, tc := range map[string]struct {
 		log  [][]byte
 		want bool
 	}{
 		"early sign-in":                 {[][]byte{earlySignIn}, true},
-		"marked already":                {[][]byte{MarkEarly(earlySignIn)}, true},
+		"marked already":                {[][]byte{markedEarly(earlySignIn)}, true},
 		"early executor size":           {[][]byte{elastic(0)}, true},
 		"early server":                  {[][]byte{current(earlyServer("ann"))}, true},
+		"early version":                 {[][]byte{current(stamped("v0.0.0-20270104061427-1b76cdd15059+dirty"))}, true},
+		"later version":                 {[][]byte{earlySignIn, current(stamped("v0.0.0-20270105095819-7fe250dc1015"))}, false},
 		"current sign-in":               {[][]byte{current(signIn("1", "ann", "first"))}, false},
 		"current executor size":         {[][]byte{elastic(384)}, false},
 		"taken over by a later version": {[][]byte{earlySignIn, elastic(384)}, false},

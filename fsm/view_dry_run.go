@@ -13,7 +13,7 @@ const dryRunBatch = 1 << 63
 // a transaction that it discards, so it changes neither the state nor c. It is safe for concurrent use.
 func (v *View) DryRun(c *replogv1.Command) Result {
 	t := begin(v.s, v.Index()+1, dryRunBatch)
-	t.selectRules(false)
+	t.selectRules(nil)
 	res := t.apply(proto.CloneOf(c))
 	res.Remembered = res.Repeated && v.Applied(c)
 	return res

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -29,8 +30,9 @@ type formatRecord struct {
 // Upgrade converts the Raft files of a stopped master to the current format. Call it before Open or Recover.
 //
 // It changes nothing unless it can read everything, and otherwise returns fsm.ErrVersion or store.ErrCorrupt. Before
-// it changes the log, it calls excludeOlder, which must durably keep older versions from opening the directory. Each
-// step is atomic and repeatable, and the format is recorded last, so the next call completes an interrupted one.
+// it changes a log of the early form, it calls excludeOlder, which must durably keep older versions from
+// opening the directory. Each step is atomic and repeatable, and the format is recorded last, so the next call
+// completes an interrupted one.
 func Upgrade(dataDir string, excludeOlder func() error, log hclog.Logger) error {
 	dir := filepath.Join(dataDir, Dir)
 	path := filepath.Join(dir, formatFile)
@@ -47,16 +49,19 @@ func Upgrade(dataDir string, excludeOlder func() error, log hclog.Logger) error 
 	default:
 		return nil
 	}
-	entries, err := readEarlyLog(dir, log)
+	var origin fsm.Origin
+	entries, err := readFormat1(dir, &origin, log)
 	if err != nil {
 		return err
 	}
-	if entries != nil {
+	if origin.Early() {
 		log.Info("converting the Raft log; older versions can no longer open it", "entries", len(entries))
 		if err := excludeOlder(); err != nil {
 			return err
 		}
-		if err := markEarly(dir, entries, log); err != nil {
+	}
+	if mark := origin.Mark(); mark != nil {
+		if err := markEntries(dir, entries, mark, log); err != nil {
 			return fmt.Errorf("convert the Raft log in %s: %w", dir, err)
 		}
 	}
@@ -66,9 +71,8 @@ func Upgrade(dataDir string, excludeOlder func() error, log hclog.Logger) error 
 	return statefile.Write(path, formatRecord{Format: currentFormat})
 }
 
-// readEarlyLog verifies the files of format 1 without changing them. It returns the log if they are in the early form,
-// and otherwise nil.
-func readEarlyLog(dir string, log hclog.Logger) (_ []*raft.Log, err error) {
+// readFormat1 verifies the files without changing them, adds them to origin, and returns the log.
+func readFormat1(dir string, origin *fsm.Origin, log hclog.Logger) (entries []*raft.Log, err error) {
 	st, err := store.OpenReadOnly(dir, log)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -77,8 +81,7 @@ func readEarlyLog(dir string, log hclog.Logger) (_ []*raft.Log, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, st.Close()) }()
-	var origin fsm.Origin
-	snapshotIndex, err := addNewestSnapshot(&origin, st)
+	snapshotIndex, err := addNewestSnapshot(origin, st)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
@@ -87,7 +90,6 @@ func readEarlyLog(dir string, log hclog.Logger) (_ []*raft.Log, err error) {
 	if err := errors.Join(firstErr, lastErr); err != nil {
 		return nil, err
 	}
-	entries := []*raft.Log{}
 	for index := max(first, 1); index <= last; index++ {
 		entry := new(raft.Log)
 		err := st.GetLog(index, entry)
@@ -106,9 +108,6 @@ func readEarlyLog(dir string, log hclog.Logger) (_ []*raft.Log, err error) {
 			return nil, fmt.Errorf("%s: log entry %d: %w", dir, index, err)
 		}
 	}
-	if !origin.Early() {
-		return nil, nil
-	}
 	return entries, nil
 }
 
@@ -125,12 +124,12 @@ func addNewestSnapshot(origin *fsm.Origin, st *store.Store) (uint64, error) {
 	return meta.Index, errors.Join(origin.AddSnapshot(data), data.Close())
 }
 
-// markEarly replaces the entries in one transaction. It includes those before the snapshot, because this master may
+// markEntries replaces the entries in one transaction. It includes those before the snapshot, because this master may
 // have to send them to one that lags behind.
-func markEarly(dir string, entries []*raft.Log, log hclog.Logger) error {
+func markEntries(dir string, entries []*raft.Log, mark []byte, log hclog.Logger) error {
 	for _, entry := range entries {
 		if entry.Type == raft.LogCommand {
-			entry.Data = fsm.MarkEarly(entry.Data)
+			entry.Data = slices.Concat(entry.Data, mark)
 			entry.Extensions = store.EntryChecksum(entry)
 		}
 	}

@@ -20,7 +20,7 @@ fail() {
 # versions PATH prints the commits that may have another version of PATH.
 versions() {
 	echo "$released"
-	git log --format=%h "$released..HEAD" -- "$1"
+	git log --full-history --format=%h "$released..HEAD" -- "$1"
 }
 
 # frozen COMMIT PATH... checks that the files under the paths are still as in COMMIT.
@@ -36,11 +36,11 @@ check_fixtures() {
 	local commit file snapshots='fsm/testdata/snapshot' archives='cmd/testdata/releases/*/*'
 	frozen "$released" "$snapshots"
 	while read -r commit; do
-		git diff-tree -r -z --no-commit-id --name-only --no-renames --diff-filter=A "$commit" -- "$snapshots" "$archives" >"$work/added"
+		git diff-tree -r -m -z --no-commit-id --name-only --no-renames --diff-filter=A "$commit" -- "$snapshots" "$archives" >"$work/added"
 		while read -r -d '' file; do
 			frozen "$commit" "$file"
 		done <"$work/added"
-	done < <(git log --format=%h --no-renames --diff-filter=A "$released..HEAD" -- "$snapshots" "$archives")
+	done < <(git log --full-history --format=%h "$released..HEAD" -- "$snapshots" "$archives")
 }
 
 check_golden_log() {
@@ -60,7 +60,7 @@ check_stored_messages() {
 		mkdir "$work/$commit"
 		git archive "$commit" proto/replog | tar -x -C "$work/$commit"
 		# The rules are named here, so that buf.yaml cannot relax them.
-		"$buf" breaking proto --against "$work/$commit/proto" --limit-to-input-files \
+		"$buf" breaking proto --against "$work/$commit/proto" \
 			--config '{"version": "v2", "breaking": {"use": ["FILE"]}}' >&2 ||
 			fail "proto/replog has lost or changed something that $commit stores: keep the field, and mark it as deprecated"
 	done
@@ -69,8 +69,8 @@ check_stored_messages() {
 check_interfaces() {
 	local commit line upgrading
 	upgrading=$(awk '/^#+ / { on = /^#+ Upgrading/ || (on && length($1) > level) } /^#+ Upgrading/ { level = length($1) } on' CHANGELOG.md)
-	for commit in $(git log --format=%h --diff-filter=AM --no-renames "$released..HEAD" -- "$interfaces"); do
-		git show "$commit:$interfaces"
+	for commit in $(versions "$interfaces"); do
+		git show "$commit:$interfaces" 2>/dev/null || true # the first commits have the list in a fixture
 	done | sort -u >"$work/promised"
 	while read -r line; do
 		grep -qF "\`$line\`" <<<"$upgrading" ||

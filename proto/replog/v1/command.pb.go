@@ -28,7 +28,9 @@ type Batch struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Commands []*Command             `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
 	// The entry is in the early form of format 1, whose rules apply to it. Only the converter sets this.
-	Early         bool `protobuf:"varint,2,opt,name=early,proto3" json:"early,omitempty"`
+	Early bool `protobuf:"varint,2,opt,name=early,proto3" json:"early,omitempty"`
+	// A later version has applied the entry to a snapshot of the early form, which it did not convert.
+	TakenOver     bool `protobuf:"varint,3,opt,name=taken_over,json=takenOver,proto3" json:"taken_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -73,6 +75,13 @@ func (x *Batch) GetCommands() []*Command {
 func (x *Batch) GetEarly() bool {
 	if x != nil {
 		return x.Early
+	}
+	return false
+}
+
+func (x *Batch) GetTakenOver() bool {
+	if x != nil {
+		return x.TakenOver
 	}
 	return false
 }
@@ -4259,10 +4268,12 @@ var File_replog_v1_command_proto protoreflect.FileDescriptor
 
 const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\"T\n" +
+	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\"s\n" +
 	"\x05Batch\x125\n" +
 	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\x12\x14\n" +
-	"\x05early\x18\x02 \x01(\bR\x05early\"\x94\x17\n" +
+	"\x05early\x18\x02 \x01(\bR\x05early\x12\x1d\n" +
+	"\n" +
+	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\x94\x17\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
