@@ -56,12 +56,12 @@ check_golden_log() {
 
 check_stored_messages() {
 	local commit
+	mkdir "$work/now"
+	cp -r proto/replog "$work/now" # away from buf.yaml, which could relax the rules
 	for commit in $(versions 'proto/replog/*.proto'); do
 		mkdir "$work/$commit"
 		git archive "$commit" proto/replog | tar -x -C "$work/$commit"
-		# The rules are named here, so that buf.yaml cannot relax them.
-		"$buf" breaking proto --against "$work/$commit/proto" \
-			--config '{"version": "v2", "breaking": {"use": ["FILE"]}}' >&2 ||
+		(cd "$work" && "$buf" breaking now --against "$commit/proto" >&2) ||
 			fail "proto/replog has lost or changed something that $commit stores: keep the field, and mark it as deprecated"
 	done
 }
