@@ -114,7 +114,7 @@ func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
 		return none("is a Spark Connect or History Server, which Hearth starts on demand; " +
 			"connect to it or open its page")
 	case full:
-		return submissionOf(j).Clone(), Result{}
+		return t.withDirectory(submissionOf(j).Clone()), Result{}
 	}
 	holder, kept := t.submissions.get(rec.SubmissionDigest)
 	if !kept {
@@ -127,7 +127,7 @@ func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
 		return none("has a submission that is no longer valid; submit the job again: %v", err)
 	}
 	s.ScheduledTime = rec.ScheduledTime
-	return s, Result{}
+	return t.withDirectory(s), Result{}
 }
 
 func notOnRecord(id model.JobID) Result {

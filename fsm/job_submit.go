@@ -19,6 +19,7 @@ func (t *tx) submitJob(c *replogv1.Command, p *replogv1.SubmitJob) Result {
 // submit validates j, and adds it as a job of the caller. j has only its spec and what the command adds to that,
 // such as a token. submit takes ownership of it.
 func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
+	j.Spec = t.withDirectory(j.Spec)
 	if err := cmp.Or(t.checkArgs(j.Spec.Command), j.Spec.Validate()); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}

@@ -24,7 +24,7 @@ const (
 )
 
 func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
-	s := codec.SpecFromProto(p.GetSubmission())
+	s := t.withDirectory(codec.SpecFromProto(p.GetSubmission()))
 	if res, ok := t.checkSchedulable(c, s); !ok {
 		return res
 	}
