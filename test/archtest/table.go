@@ -66,6 +66,7 @@ func HearthRules() Rules {
 			{"internal/cron", "internal/timezone", "due times are in a zone"},
 			{"spark/sparkconf", "internal/timezone", "properties name time zones"},
 			{"wire", "model", "messages carry domain types"},
+			{"spark/sparkconf", "internal/usertext", "users save properties files"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
 			{"masterd", "masterd/userserver", "the daemon runs user servers, whose pages sit above web"},
 			{"executor/taskapp/dynalloc", "executor/taskapp/tasksched", "allocation follows the task load"},
