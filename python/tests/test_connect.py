@@ -61,7 +61,7 @@ def test_each_change_that_a_query_could_see_needs_a_new_session(tmp_path):
     assert first.differences(second) == ["access.log", "gone.py", "new.png"]
 
 
-def test_a_query_learns_once_of_edits_and_of_new_files_beside_its_input(tmp_path):
+def test_a_query_learns_of_edits_and_of_new_files_beside_its_input(tmp_path):
     shop = tmp_path / "shop"
     write(shop, "1", "early.py", "gone.py", "saved.py", "data/jan.csv", "days/d=1/a.csv")
     archive = pack(shop)
@@ -74,10 +74,21 @@ def test_a_query_learns_once_of_edits_and_of_new_files_beside_its_input(tmp_path
     changes = project.changes()
     assert " ".join(sorted(changes)) == "data/feb.csv days/d=2/ days/d=2/a.csv early.py gone.py plot.png saved.py"
     assert project.describe_changes(changes)["saved.py"] == f"1 0 {zlib.crc32(b'1')}"
-    assert project.accept(changes) == ["data/feb.csv", "early.py", "gone.py"]
+    assert project.edits(changes) == {"data/feb.csv": True, "days/d=2/a.csv": True, "early.py": True, "gone.py": False}
+    project.accept(changes)
     assert project.changes() == {}
-    write(shop, "33", "early.py")
-    assert (list(project.changes()), project.accept(project.changes())) == (["early.py"], [])
+
+
+def test_the_running_script_and_a_file_of_cells_are_no_modules(monkeypatch, tmp_path):
+    shop = tmp_path / "shop"
+    write(shop, "1", "rules.py", "gone.py", "run.py", "in.csv")
+    write(shop, "# %%\n1", "cells.py")
+    project = Project(shop, pack(shop))
+    (shop / "gone.py").unlink()
+    write(shop, "1", "new.py")
+    monkeypatch.setattr(sys.modules["__main__"], "__file__", str(shop / "run.py"), raising=False)
+    names = "rules.py", "gone.py", "run.py", "in.csv", "cells.py", "new.py"
+    assert list(filter(project.is_module, names)) == ["rules.py", "gone.py"]
 
 
 def test_files_that_were_left_out_are_watched_but_virtual_environments_are_not(tmp_path):

@@ -18,12 +18,14 @@ import (
 //go:embed sitecustomize.py
 var siteCustomize string
 
+//go:embed changes.py
+var changesModule string
+
 // The files that Hearth adds to the archive.
 const (
-	siteDir     = projectzip.SupportDir + "/site" // like site-packages
-	scriptsDir  = projectzip.SupportDir + "/bin"
-	rootsFile   = projectzip.SupportDir + "/roots"    // a line for each entry of sys.path, for sitecustomize.py
-	leftOutFile = projectzip.SupportDir + "/left-out" // a line for each path whose absence Spark must not overlook
+	siteDir    = projectzip.SupportDir + "/site" // like site-packages
+	scriptsDir = projectzip.SupportDir + "/bin"
+	rootsFile  = projectzip.SupportDir + "/roots" // a line for each entry of sys.path, for sitecustomize.py
 )
 
 // Archive describes the zip file of a project.
@@ -57,8 +59,9 @@ func (a *Archive) Write(location string) (err error) {
 	}
 	return errors.Join(
 		w.addText(rootsFile, 0o600, strings.Join(a.Roots, "\n")),
-		w.addText(leftOutFile, 0o600, strings.Join(a.leftOutNames(), "\n")),
+		w.addText(projectzip.LeftOutFile, 0o600, strings.Join(a.leftOutNames(), "\n")),
 		w.addText(projectzip.SupportDir+"/sitecustomize.py", 0o600, siteCustomize),
+		w.addText(projectzip.SupportDir+"/_hearth_changes.py", 0o600, changesModule), // it must be the last
 	)
 }
 

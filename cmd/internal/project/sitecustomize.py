@@ -22,12 +22,15 @@ def add_to_path(roots):
     sys.path += [guess for guess in (PROJECT, os.path.join(PROJECT, "src")) if guess not in roots]
 
 
-def link_into_current_directory(first_root):
-    """Lets a UDF open conf/app.yml. Spark starts its Python in the executor's directory, or in a session's below it."""
+def is_in_executor():
+    """Spark starts a UDF's Python in the executor's directory, or in a session's below it."""
     current = os.getcwd()
     extracted_by_spark = os.path.basename(PROJECT) == ".hearth-project"
-    if not extracted_by_spark or os.path.dirname(os.path.realpath(PROJECT)) not in (current, os.path.dirname(current)):
-        return
+    return extracted_by_spark and os.path.dirname(os.path.realpath(PROJECT)) in (current, os.path.dirname(current))
+
+
+def link_into_current_directory(first_root):
+    """Lets a UDF open conf/app.yml."""
     for name in os.listdir(PROJECT):
         # The current directory comes first in sys.path, but the driver prefers a module beside its script.
         hides_module = first_root != PROJECT and has_module(first_root, name[:-3] if name.endswith(".py") else name)
@@ -42,7 +45,19 @@ def has_module(root, name):
     return any(os.path.exists(os.path.join(root, name + suffix)) for suffix in (".py", "/__init__.py"))
 
 
+def watch_files():
+    if not hasattr(sys, "addaudithook"):  # Python 3.7
+        return
+    left_out = os.path.join(SUPPORT, "left-out")
+    if os.path.exists(os.path.join(PROJECT, ".hearth-spark.properties")):  # a driver
+        if os.path.exists(left_out) and os.path.getsize(left_out):
+            __import__("_hearth_changes").record_appends()
+    elif is_in_executor():
+        __import__("_hearth_changes").refuse_outdated_files(os.getcwd())
+
+
 def activate():
+    watch_files()
     sys.path[:] = [path for path in sys.path if os.path.basename(path) != ".hearth"]
     this = sys.modules.pop(__name__)
     try:
@@ -51,7 +66,8 @@ def activate():
         sys.modules.setdefault(__name__, this)
         roots = read_roots()
         add_to_path(roots)
-        link_into_current_directory(roots[0] if roots else PROJECT)
+        if is_in_executor():
+            link_into_current_directory(roots[0] if roots else PROJECT)
 
 
 activate()

@@ -214,7 +214,7 @@ def _is_up_to_date(session: Session, archive: Path) -> bool:
         return True
     session.report_changes()  # with checksums, which tell a downloaded file from an edited one
     latest = Project(session.project.directory, archive)
-    if changed := session.project.differences(latest):
+    if changed := session.project.differences(latest) or sorted(session.edits):
         own = [name for name in changed if not name.startswith(".hearth/")]
         log.info("opening a new session, because of changes to %s", some(own) or "the project's packages")
         return False

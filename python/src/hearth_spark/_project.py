@@ -3,6 +3,7 @@
 import inspect
 import os
 import posixpath
+import re
 import sys
 import time
 import warnings
@@ -43,7 +44,7 @@ class Project:
             left_out = packed.read(LEFT_OUT).decode().split("\n")
         del entries[LEFT_OUT]
         self._checksums = {name: value for name, value in entries.items() if not name.endswith("/")}
-        self._kinds = {_kind(name) for name in entries}
+        self._kinds = {_kind(name) for name in self._checksums}
         self._stamps = {name: self._stamp_of(name) for name in [*left_out, *entries] if name}
         self._stamps |= {name.removesuffix(UNLISTED): DIRECTORY for name in left_out if name.endswith("/" + UNLISTED)}
         # The server may have taken minutes to start since the archive was written.
@@ -54,7 +55,6 @@ class Project:
         self._unrelated: set[str] = set()
         unknown = self._scan().keys() - self._stamps.keys()
         self._unrelated = {name for name in unknown if self._was_unrelated(name, packed_at)}
-        self._warned_of: set[str] = set()
 
     def __len__(self) -> int:
         return len(self._stamps)
@@ -79,16 +79,27 @@ class Project:
     def describe_changes(self, changes: dict[str, Stamp | None]) -> dict[str, str | None]:
         return {name: stamp and _describe(stamp, self._checksum_of(name, stamp)) for name, stamp in changes.items()}
 
-    def accept(self, changes: dict[str, Stamp | None]) -> list[str]:
-        """Notes that the server knows of changes. It returns those that the session's UDFs may miss, each once."""
-        edits = {name for name, stamp in changes.items() if self._is_edit(name, stamp)} - self._warned_of
-        self._warned_of |= edits
+    def edits(self, changes: dict[str, Stamp | None]) -> dict[str, bool]:
+        """Returns the changes that the session's UDFs would miss, and whether each of those files still exists."""
+        return {name: stamp is not None for name, stamp in changes.items() if self._is_edit(name, stamp)}
+
+    def is_module(self, name: str) -> bool:
+        """Reports whether UDFs may have imported a file. The running script and a file of cells are no modules."""
+        if not name.endswith(".py") or name not in self._checksums:
+            return False
+        path = self.directory / name
+        script = getattr(sys.modules["__main__"], "__file__", None)
+        with suppress(OSError):
+            return not (re.search(rb"(?m)^# ?%%", path.read_bytes()) or (script and path.samefile(script)))
+        return True
+
+    def accept(self, changes: dict[str, Stamp | None]) -> None:
+        """Notes that the server knows of changes."""
         for name, stamp in changes.items():
             if stamp:
                 self._stamps[name] = stamp
             else:
                 del self._stamps[name]
-        return sorted(edits)
 
     def _is_edit(self, name: str, stamp: Stamp | None) -> bool:
         """A new file counts if it resembles its siblings, as feb.csv does beside jan.csv, and plot.png does not."""
@@ -163,8 +174,8 @@ def _is_scratch(base: str) -> bool:
 
 
 def _kind(name: str) -> tuple[str, str]:
-    """Returns the parent and the extension of a file, or the parent of a directory and a slash."""
-    return posixpath.dirname(name.rstrip("/")), "/" if name.endswith("/") else posixpath.splitext(name)[1]
+    """Returns the directory of a file, without any partitions, and its extension."""
+    return re.sub(r"/[^/]*=[^/]*", "", posixpath.dirname(name)), posixpath.splitext(name)[1]
 
 
 def some(names: list[str]) -> str:

@@ -9,11 +9,13 @@ import subprocess
 import sys
 import threading
 import time
+import uuid
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import grpc
 from pyspark.errors import PySparkException
@@ -45,6 +47,9 @@ CHANNEL_OPTIONS = [
 # so they look at most once in CHECK_SECONDS.
 MAX_ENTRIES_TO_CHECK = 6_000
 CHECK_SECONDS = 1.0
+
+# Notebooks.java refuses to append to the output of another process.
+_PROCESS_ID = uuid.uuid4().hex
 
 _warned_of_catalog = False
 
@@ -91,6 +96,9 @@ class Session:
             self.start = Path.cwd().relative_to(project)
         self._project_lock = threading.RLock()
         self._project_version = 0
+        # The files of which the session's UDFs have an outdated version, and whether each still exists.
+        self.edits: dict[str, bool] = {}
+        self._edited_module = ""
         self._next_check = 0.0
         self.spark = SparkSession.builder.channelBuilder(MastersChannelBuilder(server)).create()
         # PySpark would leave the session on the server for an hour.
@@ -111,6 +119,7 @@ class Session:
     def _send_first_requests(self, archive: Path) -> None:
         try:
             self._started_ms = self._ask("clock")["ms"]
+            self.spark.conf.set("spark.hearth.process", f"{_PROCESS_ID}-{os.getpid()}")  # a fork has the same ID
             if self.project:  # Sessions.java finds the copies of the archive by this name
                 named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
                 self.spark.addArtifact(named.as_uri() + "#" + ".hearth-project", archive=True)
@@ -122,6 +131,8 @@ class Session:
         """Sends a request to ProjectRequests.java."""
         request = json.dumps({"operation": operation, **arguments})
         response = json.loads(self.spark.conf.get("spark.hearth.project", request))
+        if "conflicts" in response:
+            raise HearthError(self._describe_conflicts(response["conflicts"]))
         if "error" in response:
             raise HearthError(f"cannot update the server's copy of the project: {response['error']}")
         return response
@@ -131,30 +142,37 @@ class Session:
         with self._project_lock:
             response = self._ask("copy", session=self.spark.client._server_session_id, files=project.describe())
             self.project, self._project_version = project, response["version"]
-        for name in response["replaced"]:
-            _announced.get(self.server["job"], set()).discard(name)
-            log.warning(
-                "the server now has your version of %s, because you have changed it since Spark wrote there. "
-                'To get Spark\'s version, call hearth_spark.download("%s")',
-                *(self._for_spark(name), self._for_spark("hearth-replaced/" + name)),
-            )
 
-    def report_changes(self) -> list[str]:
-        """Tells the server what has changed in the project. It returns the edits that the user should hear of."""
+    def _describe_conflicts(self, datasets: list[str]) -> str:
+        download = shlex.join(["hearth", "job", "download", self.server["job"], *datasets])
+        return (
+            f"Spark has written {some(datasets)} on the cluster, and you have since changed the same on this machine. "
+            f"To save Spark's version in a new directory, run `{download}`. To continue with your version, call "
+            "connect() with restart=True, which discards all that Spark has written on this server. To continue with "
+            "Spark's version, remove the files that you have added."
+        )
+
+    def report_changes(self) -> None:
+        """Tells the server and the session's UDFs what has changed in the project."""
         with self._project_lock:
             changes = self.project.changes() if self.project else None
             if not self.project or not changes:
-                return []
+                return
             self._ask("report", files=self.project.describe_changes(changes))
-            return self.project.accept(changes)
+            edits = self.edits | self.project.edits(changes)
+            edits |= {name: stamp is not None for name, stamp in changes.items() if name in edits}
+            if edits != self.edits:  # changes.py reads this setting. A running stream keeps its old value.
+                self.spark.conf.set("spark.hearth.changedFiles", json.dumps(edits))
+                self._edited_module = self._edited_module or next(filter(self.project.is_module, edits), "")
+                self.edits = edits
+            self.project.accept(changes)
 
     def _check_project(self) -> None:
         if self.project is None:
             return
         if len(self.project) > MAX_ENTRIES_TO_CHECK and time.monotonic() < self._next_check:
             return
-        if edited := self.report_changes():
-            log.warning("this session lacks your changes to %s until you call connect() again", some(edited))
+        self.report_changes()
         self._next_check = time.monotonic() + CHECK_SECONDS
 
     def _analyze(self, analyze: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
@@ -165,7 +183,20 @@ class Session:
         self._check_project()
         if self.project:  # Project.java refuses the files that have changed since this version
             request.tags.append("hearth-project-" + str(self._project_version))
+        if self._edited_module:  # Notebooks.java refuses the query if it runs Python
+            request.tags.append("hearth-edited-" + quote(self._edited_module))
+        self._check_new_stream(request.plan.command.write_stream_operation_start)
         return start(request, *args, **kwargs)
+
+    def _check_new_stream(self, stream: Any) -> None:
+        """Covers the functions that are not part of a plan. That of foreachBatch runs in the server's own directory."""
+        outdated = self._edited_module if stream.HasField("foreach_writer") else ""
+        if stream.HasField("foreach_batch"):
+            outdated = next(iter(self.edits), "")
+        if outdated:
+            raise HearthError(
+                f"'{outdated}' has changed on your machine since this session began; call connect() again"
+            )
 
     def _execute(self, execute: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
         result = execute(request, *args, **kwargs)

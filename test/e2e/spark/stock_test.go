@@ -251,13 +251,19 @@ from pyspark.sql.functions import udf
 spark = hearth_spark.connect(project=".", conf={"`+sparkconf.Stock+`": True, "spark.cores.max": 1})
 print("from the project:", spark.read.text("in.txt").select(udf(lambda s: s + __import__("own").MARK)("value")).first()[0])
 print("properties:", *(spark.conf.get("spark." + name, None) for name in ["plugins.defaultList", "dynamicAllocation.enabled", "executor.cores"]))
-spark.range(3).coalesce(1).write.csv("data", mode="overwrite")
 open("data/mine.csv", "w").write("7\n8\n")
 spark = hearth_spark.connect(project=".", conf={"`+sparkconf.Stock+`": True, "spark.cores.max": 1})
 print("rows after an edit:", spark.read.csv("data").count())
+spark.range(3).coalesce(1).write.csv("data", mode="overwrite")
+open("data/mine.csv", "w").write("9\n")
+try:
+    hearth_spark.connect(project=".", conf={"`+sparkconf.Stock+`": True, "spark.cores.max": 1})
+except hearth_spark.HearthError as error:
+    print(error)
 `)
 		wantMatches(t, run(`echo "MARK = '!'" >own.py; echo text >in.txt; mkdir data; echo 1 >data/mine.csv; ~/venv/bin/python `+notebook),
-			sparkconf.StockClusterNotice, "from the project: text!", "properties: None None None", "rows after an edit: 2")
+			sparkconf.StockClusterNotice, "from the project: text!", "properties: None None None", "rows after an edit: 2",
+			"Spark has written data on the cluster, and you have since changed")
 		u.Stop(t, dev, syscall.SIGINT)
 	})
 }

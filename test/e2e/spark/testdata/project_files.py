@@ -1,12 +1,14 @@
 """Checks what becomes of a project's files. Each mode prints "ok STEP" after each of its steps.
 
-usage: project_files.py fill|local|notebook PROPERTIES_FILE, or job|supervised, or compare - PATH...
+usage: project_files.py fill|local|notebook|other PROPERTIES_FILE, or job|supervised, or compare - PATH...
 
 "fill" creates the project in the current directory, and "local" writes to a copy of it in ../expected. Both use a local
 Spark. Delta Lake is tested if the properties name it.
 """
 
+import itertools
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -17,7 +19,7 @@ from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 
 MODE, PROPERTIES = (sys.argv[1:] + [None])[:2]
-NOT_SENT, OUTDATED = "was not sent with the project", "call connect() again"
+NOT_SENT, OUTDATED, ON_LAPTOP = "was not sent with the project", "call connect() again", "first move or delete your version"
 
 
 def want(got, wanted):
@@ -53,12 +55,8 @@ def has_delta():
 def fill():
     Path(".gitignore").write_text("data/\nparts/p=39/\nscratch/\n")
     Path("in.csv").write_text("id\n1\n")
-    for top in "data", "sent":
-        rows(11, 21).write.parquet(f"{top}/history")
-        rows(1).union(rows(2, day=2)).write.partitionBy("day").parquet(f"{top}/days")
-        rows(5).write.parquet(f"{top}/old")
-        if has_delta():
-            rows(1, 2).write.format("delta").save(f"{top}/delta")
+    seed("data")
+    seed("sent")
     stream("data/streamed", "data/checkpoint")
     for i in range(40):
         Path(f"parts/p={i}").mkdir(parents=True)
@@ -68,39 +66,59 @@ def fill():
         Path(f"scratch/{i}").touch()
 
 
+def seed(top):
+    rows(11, 21).write.parquet(f"{top}/history")
+    rows(1).union(rows(2, day=2)).write.partitionBy("day").parquet(f"{top}/days")
+    rows(5).write.parquet(f"{top}/old")
+    if has_delta():
+        rows(1, 2).write.format("delta").save(f"{top}/delta")
+
+
 def stream(path, checkpoint):
     source = spark.readStream.schema("id LONG").parquet("sent/history")
     source.writeStream.trigger(availableNow=True).start(path, checkpointLocation=checkpoint).awaitTermination()
 
 
 def write_in_every_way():
-    """Yields the path of each dataset after writing it."""
+    """Yields the path of each new dataset after writing it."""
     from pyspark.ml.feature import StringIndexer
 
     rows(1, 2).write.parquet("data/new")
     yield "data/new"
-    rows(3).write.mode("overwrite").option("path", "data/old").save()
-    yield "data/old"
     spark.sql("INSERT OVERWRITE DIRECTORY 'by-sql' USING parquet SELECT 4L AS id")
     yield "by-sql"
     rows(5).write.parquet("artifacts/scores")  # Spark has its own files in artifacts
     yield "artifacts/scores"
     rows(6).write.partitionBy("day").parquet("_staged/days")
     yield "_staged/days"
-    rows(31).write.mode("append").parquet("sent/history")
-    yield "sent/history"
-    rows(9, day=2).write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day").parquet("sent/days")
-    yield "sent/days"
     StringIndexer(inputCol="id", outputCol="index").fit(rows(7, 7, 8)).write().overwrite().save("model")
     yield "model"
     stream("streamed", "checkpoint")
     yield "streamed"
-    if has_delta():
+
+
+def changes_of(top, old):
+    """Returns, for each dataset of seed, a function that changes it."""
+
+    def merge():
         rows(2, 3).createOrReplaceTempView("changes")
-        spark.read.format("delta").load("sent/delta").count()
-        table = spark.read.format("delta").load("sent/delta").inputFiles()[0].rpartition("/")[0]
+        table = spark.read.format("delta").load(f"{top}/delta").inputFiles()[0].rpartition("/")[0]
         spark.sql(f"MERGE INTO delta.`{table}` t USING changes c ON t.id = c.id WHEN NOT MATCHED THEN INSERT *")
-        yield "sent/delta"
+
+    dynamic = rows(9, day=2).write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day")
+    return {
+        old: lambda: rows(3).write.mode("overwrite").option("path", old).save(),
+        f"{top}/history": lambda: rows(31).write.mode("append").parquet(f"{top}/history"),
+        f"{top}/days": lambda: dynamic.parquet(f"{top}/days"),
+        **({f"{top}/delta": merge} if has_delta() else {}),
+    }
+
+
+def change(top, old):
+    """Yields the path of each dataset after changing it."""
+    for path, action in changes_of(top, old).items():
+        action()
+        yield path
 
 
 def contents(path):
@@ -146,15 +164,29 @@ def check_left_out():
         refused["replaceWhere"] = lambda: one.write.format("delta").mode("overwrite").option("replaceWhere", "day = 1").save("data/delta")
     if MODE == "job":
         refused["RDD"] = lambda: spark.sparkContext.textFile("parts/*").count()
+    # A notebook may not write where the laptop has data, whether that was sent or not.
+    writes = "stream's checkpoint", "stream's sink", "append", "dynamic overwrite", "replaceWhere"
+    for_writes = NOT_SENT if MODE == "job" else ON_LAPTOP
     for what, action in refused.items():
-        want_refused(what, action, NOT_SENT)
+        want_refused(what, action, for_writes if what in writes else NOT_SENT)
 
     spark.sql("CREATE TABLE parts(id STRING, p INT) USING csv PARTITIONED BY (p) LOCATION '%s/parts'" % directory())
-    want_refused("static overwrite", lambda: spark.sql("INSERT OVERWRITE parts PARTITION (p=1) SELECT 'x'"), NOT_SENT)
+    want_refused("static overwrite", lambda: spark.sql("INSERT OVERWRITE parts PARTITION (p=1) SELECT 'x'"), for_writes)
     want(spark.read.csv("parts/p=1").count(), 1)  # the refusal has deleted nothing
     if MODE == "job":
         check_written_by_python()
+        check_overwrites()
+    else:
+        check_laptops_data()
+    try:
+        read("data/nowhere")
+    except AnalysisException:
+        print("ok left out", flush=True)
+    want_refused("outside", lambda: one.write.parquet("../outside"), "outside the cluster's copy")
 
+
+def check_overwrites():
+    one, day = rows(31), rows(3, day=3)
     day.drop("day").write.mode("overwrite").parquet("data/days/day=3")
     want(read("data/days/day=3"), [3])
     want_refused("read after a write below", lambda: read("data/days"), NOT_SENT)
@@ -162,11 +194,22 @@ def check_left_out():
         one.write.mode("overwrite").parquet(path)
         day.write.mode("append").parquet(path)
         want(read(path), [3, 31])
-    try:
-        read("data/nowhere")
-    except AnalysisException:
-        print("ok left out", flush=True)
-    want_refused("outside", lambda: one.write.parquet("../outside"), "outside the cluster's copy")
+
+
+def check_laptops_data():
+    from pyspark.ml.feature import StringIndexer
+
+    writes = changes_of("sent", "data/old")
+    for path in "in.csv", "sent", "sent/days/day=3", "scratch/anything":
+        writes[path] = lambda path=path: rows(1).write.mode("overwrite").parquet(path)
+    writes["SQL"] = lambda: spark.sql("INSERT OVERWRITE DIRECTORY 'sent/old' USING parquet SELECT 4L AS id")
+    writes["model"] = lambda: StringIndexer(inputCol="id", outputCol="index").fit(rows(7)).write().overwrite().save("sent/old")
+    if has_delta():
+        writes["Delta"] = lambda: rows(1).write.format("delta").mode("overwrite").save("sent/delta")
+    for what, action in writes.items():
+        want_refused(what, action, ON_LAPTOP)
+    rows(1).write.mode("ignore").parquet("sent/old")
+    want((read("sent/old"), read("sent/history"), read("sent/days")), ([5], [11, 21], [1, 2]))
 
 
 def check_written_by_python():
@@ -192,24 +235,37 @@ def connect():
 
 
 def check_output():
-    for path in write_in_every_way():
+    seed("own")
+    for path in itertools.chain(write_in_every_way(), change("own", "own/old")):
         want(len([line for line in said if f'download("{path}")' in line]), 1)
         if path not in ("model", "streamed"):  # these consist of two datasets
             assert any(f'download("{path}")' in line for line in said), said
         copy = hearth_spark.download(path, out="../downloads")
         want(contents(copy), contents(Path("../expected", path)))
     count = len(said)
-    rows(3).write.mode("overwrite").parquet("data/old")
+    rows(3).write.mode("overwrite").parquet("own/old")
     want(said[count:], [])
     print("ok output", flush=True)
 
 
 def check_other_notebook():
-    rows(41).write.mode("append").parquet("sent/history")
-    subprocess.run([sys.executable, "-c", f"import hearth_spark; hearth_spark.connect(project='.', conf={PROPERTIES!r})"], check=True)
+    rows(41).write.mode("append").parquet("own/history")
+    subprocess.run([sys.executable, __file__, "other", PROPERTIES], check=True)
     connect()
-    want(read("sent/history"), [11, 21, 31, 41])
+    want(read("own/history"), [11, 21, 31, 41])
     print("ok other notebook", flush=True)
+
+
+def write_as_other_notebook():
+    writes = changes_of("own", "own/old")
+    writes.pop("own/old")()
+    writes["stream"] = lambda: stream("streamed", "checkpoint")
+    writes["ignore"] = lambda: rows(1).write.mode("ignore").parquet("own/history")
+    for what, action in writes.items():
+        want_refused(what, action, "another Python process")
+    if has_delta():
+        for mode in "overwrite", "append":
+            rows(1).write.format("delta").mode(mode).save("own/delta")
 
 
 def check_downloads():
@@ -219,16 +275,16 @@ def check_downloads():
     connect()
     assert spark is session, "a download has become a part of the project"
 
-    rows(6, day=6).write.mode("overwrite").partitionBy("day").parquet("sent/days")
-    before = snapshot()
-    want_refused("download", lambda: hearth_spark.download("sent/days", out="."), "--force")
-    want(snapshot(), before)
-    for path in "sent/days", "data/old":
-        hearth_spark.download(path, out=".", force=True)
-    want((contents("sent/days"), contents("data/old"), contents("sent/history")), ([6], [3], [11, 21]))
+    for path in "own/days", "data/new":
+        hearth_spark.download(path, out=".")
     for _ in range(2):  # both sides have the same files, although Git ignores one of the datasets
-        want((read("sent/days"), read("data/old")), ([6], [3]))
+        want((read("own/days"), read("data/new")), ([1, 9], [1, 2]))
         connect()
+    want_refused("downloaded", lambda: rows(1).write.mode("overwrite").parquet("own/days"), ON_LAPTOP)
+    shutil.rmtree("own/days")
+    connect()
+    rows(1).write.mode("append").parquet("own/days")
+    want(read("own/days"), [1])
     print("ok downloads", flush=True)
 
 
@@ -248,8 +304,9 @@ def check_changes():
     Path("in.csv").write_text("id\n2\n")
     pandas.DataFrame({"id": [51]}).to_parquet("sent/history/more.parquet")
     pandas.DataFrame({"id": [52]}).to_parquet("data/fresh.parquet")
-    pandas.DataFrame({"id": [53]}).to_parquet("data/new.parquet")
-    shutil.rmtree("data/old")
+    Path("own/history").mkdir(parents=True)
+    pandas.DataFrame({"id": [53]}).to_parquet("own/history/more.parquet")
+    shutil.rmtree("sent/days")
     for what, action in {
         "read": lambda: ids(csv()),
         "earlier DataFrame": earlier.collect,
@@ -258,8 +315,8 @@ def check_changes():
         "added file": lambda: read("sent/history"),
         "glob": lambda: read("sent/history/*.parquet"),
         "new path": lambda: spark.read.parquet("data/fresh.parquet").columns,
-        "append after rmtree": lambda: rows(1).write.mode("append").parquet("data/old"),
-        "dynamic overwrite": lambda: rows(1).write.mode("overwrite").option("partitionOverwriteMode", "dynamic").partitionBy("day").parquet("sent/history"),
+        "append after rmtree": lambda: rows(1).write.mode("append").parquet("sent/days"),
+        "added to Spark's dataset": lambda: read("own/history"),
     }.items():
         want_refused(what, action, OUTDATED)
     want((ids(cached), read("sent/old")), (["1"], [5]))
@@ -269,15 +326,20 @@ def check_changes():
             assert query.isActive, query.exception()
             time.sleep(0.2)
         query.stop()
-    rows(54).write.mode("overwrite").parquet("data/new.parquet")  # later than the user's change
 
+    before = snapshot()
+    try:
+        connect()
+    except hearth_spark.HearthError as error:
+        download = re.search("`hearth (job download .* own/history)`.*restart=True", str(error))[1]
+    want(snapshot(), before)
+    subprocess.run([Path(sys.executable).with_name("hearth"), *download.split(), "--out", "../saved"], check=True)
+    want(contents("../saved/own/history"), [11, 21, 31, 41])
+    shutil.move("own/history", "../mine")
     connect()
-    want((ids(csv()), read("data/new.parquet")), ([2], [54]))
-    want(read("sent/history"), [11, 21, 51])
-    assert any("hearth-replaced/sent/history" in line for line in said), said
-    want(contents(hearth_spark.download("hearth-replaced/sent/history")), [11, 21, 31, 41])
-    rows(1).write.mode("append").parquet("data/old")
-    want(read("data/old"), [1])
+    want((ids(csv()), read("sent/history"), read("own/history")), ([2], [11, 21, 51], [11, 21, 31, 41]))
+    rows(1).write.mode("append").parquet("sent/days")
+    want(read("sent/days"), [1])
     want_refused("added to an ignored directory", lambda: read("data/fresh.parquet"), NOT_SENT)
     print("ok changes", flush=True)
 
@@ -297,15 +359,20 @@ if MODE in ("fill", "local"):
     for line in Path(PROPERTIES).read_text().splitlines():
         builder = builder.config(*line.split("=", 1))
     spark = builder.config("spark.sql.warehouse.dir", "../warehouse").getOrCreate()
-    print("ok local", fill() if MODE == "fill" else list(write_in_every_way()), flush=True)
+    print("ok local", fill() if MODE == "fill" else [seed("own"), *write_in_every_way(), *change("sent", "data/old"), *change("own", "own/old")], flush=True)
 elif MODE == "job":
     spark = SparkSession.builder.getOrCreate()
     check_left_out()
-    print("ok job", *write_in_every_way(), flush=True)
+    print("ok job", *write_in_every_way(), *change("sent", "data/old"), flush=True)
 elif MODE == "supervised":
     spark = SparkSession.builder.getOrCreate()
     want_refused("stream", lambda: stream("streamed", "checkpoint"), "supervised stream must not have the relative path")
     print("ok supervised", flush=True)
+elif MODE == "other":
+    import hearth_spark
+
+    connect()
+    write_as_other_notebook()
 elif MODE == "compare":
     for path in sys.argv[3:]:
         want(contents(path), contents(Path("../expected", path)))

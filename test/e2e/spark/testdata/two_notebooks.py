@@ -48,7 +48,7 @@ assert second.server() == server
 
 edit("hi")
 first.run(CELL % "", "changes to src/shop/greeting.txt", "hi 1st")
-second.run(CELL.splitlines()[-1], "this session lacks your changes", "hello 1st")
+second.run(CELL.splitlines()[-1], "'src/shop/greeting.txt' has changed on your machine")
 assert first.server() == second.server() == server
 first.run(CELL % ", restart=True", "hi 1st")
 second.run("spark.range(1).count()", "replaced by driver-")

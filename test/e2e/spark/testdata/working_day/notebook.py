@@ -35,7 +35,7 @@ def read_project():
 
 
 Path("totals").mkdir()
-Path("totals/by-hand.csv").write_text("1\n")
+Path("totals/.gitkeep").touch()
 project = read_project()
 
 for edit in itertools.count(1):

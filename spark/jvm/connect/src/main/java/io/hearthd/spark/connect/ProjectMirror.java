@@ -1,13 +1,12 @@
 package io.hearthd.spark.connect;
 
 import io.hearthd.spark.files.Fetches;
+import io.hearthd.spark.files.Notebooks;
 import io.hearthd.spark.files.Project;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.StandardCopyOption;
-import java.util.ArrayList;
-import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -25,7 +24,8 @@ import org.apache.spark.SparkFiles;
  * where Spark resolves relative paths and runs foreachBatch functions. Files go only this way.
  *
  * <p>It copies what has changed on the user's machine, and nothing else. So what Spark has written
- * stays, whichever notebook connects, until the user changes that same dataset.
+ * stays, whichever notebook connects. It copies nothing while the user has changed a dataset of
+ * which only the server has a part.
  *
  * <p>Notebooks describe a file as "SIZE MTIME", followed by " CRC32" if they know that. They
  * describe a directory, whose path ends with a slash, as "", and what they have deleted as null.
@@ -33,14 +33,16 @@ import org.apache.spark.SparkFiles;
 final class ProjectMirror {
   private static final String ARCHIVE = ".hearth-project";
 
-  /** Holds the datasets of Spark's that the user's versions have replaced. */
-  private static final String REPLACED = "hearth-replaced/";
-
   /** The latest description of each path on the user's machine. */
   private static final NavigableMap<String, String> described = new TreeMap<>();
 
-  /** The paths that this class has created. With newKeySet, the bytes would depend on the JDK. */
-  private static final Set<String> copies = Collections.newSetFromMap(new ConcurrentHashMap<>());
+  /** The paths of which the server has the user's version, each with its mtime on the server. */
+  private static final Map<String, Long> copies = new ConcurrentHashMap<>();
+
+  /**
+   * The result of the last copy. A user who then removes such a directory wants Spark's version.
+   */
+  private static Set<String> conflicts = Set.of();
 
   /** Counts the reports. */
   private static long version;
@@ -50,7 +52,7 @@ final class ProjectMirror {
   private ProjectMirror() {}
 
   static boolean isCopy(String path) {
-    return copies.contains(path);
+    return copies.containsKey(path);
   }
 
   static synchronized long copiedVersion() {
@@ -68,6 +70,9 @@ final class ProjectMirror {
       String description = file.getValue();
       String before =
           description == null ? described.remove(path) : described.put(path, description);
+      if (!path.endsWith("/")) {
+        Notebooks.setOnLaptop(path, description != null);
+      }
       if (!isSame(before, description)) { // another notebook may have been first
         noteChange(path, description);
       }
@@ -85,12 +90,17 @@ final class ProjectMirror {
   private static void noteChange(String path, String description) throws IOException {
     if (path.endsWith("/") && description == null) {
       for (String file : filesAt(path.substring(0, path.length() - 1))) {
-        Project.markChanged(file, version);
+        if (conflicts.stream().noneMatch(dataset -> file.startsWith(dataset + "/"))) {
+          Project.markChanged(file, version);
+        }
       }
     } else if (path.endsWith("/")) {
       return; // a program may create the directory for Spark's output
     } else if (isOnDisk(path, description)) {
       Project.markEqual(path);
+      if (description != null) {
+        copies.put(path, new File(path).lastModified());
+      }
     } else {
       Project.markChanged(path, version);
     }
@@ -114,9 +124,9 @@ final class ProjectMirror {
 
   /**
    * Brings the directory up to date with the archive that a session has added. files describes the
-   * whole project. It returns the datasets of Spark's that it has moved to REPLACED.
+   * whole project. If the user has changed datasets of Spark's, it only returns their names.
    */
-  static synchronized List<String> copy(String session, Map<String, String> files)
+  static synchronized Set<String> copy(String session, Map<String, String> files)
       throws IOException {
     File source = new File(SparkFiles.getRootDirectory(), UUID.fromString(session) + "/" + ARCHIVE);
     if (!source.isDirectory()) {
@@ -132,40 +142,64 @@ final class ProjectMirror {
         Project.markChanged(path, version);
       }
     }
+    Set<String> datasets = changedDatasets();
+    conflicts = new TreeSet<>(datasets);
+    conflicts.removeIf(ProjectMirror::hasOnlyCopies);
+    if (!conflicts
+        .isEmpty()) { // a mixture of the user's files and Spark's would lose or repeat rows
+      return conflicts;
+    }
     Fetches.begin(); // the copies are no output
     try {
-      List<String> replaced = setAsideChangedDatasets();
+      for (String dataset : datasets) {
+        handOver(dataset);
+      }
       copyChanges(source);
-      return replaced;
     } finally {
       Fetches.end();
     }
+    // A download reads this list.
+    Files.write(
+        Files.createDirectories(new File(".hearth").toPath()).resolve("left-out"),
+        Project.leftOutFiles());
+    return conflicts;
   }
 
-  /** A mixture of the user's files and Spark's would lose or repeat rows. */
-  private static List<String> setAsideChangedDatasets() throws IOException {
-    List<String> replaced = new ArrayList<>();
+  /** Returns the datasets of Spark's in which, or in whose place, the user has changed a file. */
+  private static Set<String> changedDatasets() {
+    Set<String> datasets = new TreeSet<>();
     for (String path : Project.pendingChanges()) {
-      String dataset = Project.isWatched() ? Project.datasetOf(path) : markedDatasetOf(path);
-      if (dataset == null || !Project.belongsTo(path, dataset)) {
-        continue;
-      }
-      if (!copies.containsAll(filesAt(dataset))) {
-        File kept = new File(REPLACED + dataset);
-        FileUtils.deleteQuietly(kept);
-        FileUtils.forceMkdirParent(kept);
-        Files.move(new File(dataset).toPath(), kept.toPath());
-        Project.addDataset(REPLACED + dataset);
-        replaced.add(dataset);
-      }
-      Project.removeDataset(dataset);
-      for (String own : Project.within(described.navigableKeySet(), dataset)) {
-        if (!own.endsWith("/")) {
-          Project.markChanged(own, version);
+      for (String file : new File(path).isDirectory() ? filesAt(path) : Set.of(path)) {
+        String dataset = Project.isWatched() ? Project.datasetOf(file) : markedDatasetOf(file);
+        if (dataset != null && Project.belongsTo(file, dataset)) {
+          datasets.add(dataset);
         }
       }
     }
-    return replaced;
+    return datasets;
+  }
+
+  /** Reports whether the user has had all of a dataset, for example after a download. */
+  private static boolean hasOnlyCopies(String dataset) {
+    for (String file : filesAt(dataset)) {
+      boolean isCopy = copies.getOrDefault(file, -1L) == new File(file).lastModified();
+      if (!isCopy && Project.belongsTo(file, dataset)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Lets copyChanges replace a dataset with the user's version, also Hadoop's checksums. */
+  private static void handOver(String dataset) throws IOException {
+    Project.removeDataset(dataset);
+    Set<String> files = filesAt(dataset);
+    files.addAll(Project.within(described.navigableKeySet(), dataset));
+    for (String file : files) {
+      if (!file.endsWith("/")) {
+        Project.markChanged(file, version);
+      }
+    }
   }
 
   /** Returns the directory above a path that has the marker of a committed dataset, or null. */
@@ -189,7 +223,7 @@ final class ProjectMirror {
       boolean wasSent = new File(source, path).isFile();
       if (wasSent) {
         replace(new File(path).getAbsoluteFile(), new File(source, path));
-        copies.add(path);
+        copies.put(path, new File(path).lastModified());
       }
       Project.setLeftOut(path, !wasSent && described.containsKey(path));
     }
@@ -213,7 +247,7 @@ final class ProjectMirror {
     String name = dir.getPath();
     if (Project.datasetOf(name) == null && !Project.isMissing(name)) {
       dir.mkdirs();
-      copies.add(name + "/");
+      copies.put(name + "/", dir.lastModified());
     }
   }
 

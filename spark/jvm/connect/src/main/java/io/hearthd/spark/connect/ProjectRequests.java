@@ -6,6 +6,7 @@ import java.io.IOException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.KeyValue;
 import org.sparkproject.connect.grpc.ForwardingServerCallListener;
@@ -67,7 +68,12 @@ final class ProjectRequests<ReqT> extends ForwardingServerCallListener<ReqT> {
       case "copy" -> {
         String session = (String) request.get("session");
         Map<String, String> files = (Map<String, String>) request.get("files");
-        response.put("replaced", ProjectMirror.copy(session, files));
+        Set<String> conflicts = ProjectMirror.copy(session, files);
+        if (!conflicts.isEmpty()) {
+          response.put("conflicts", conflicts);
+          response.put("error", "both you and Spark have changed " + String.join(", ", conflicts));
+        }
+        response.put("replaced", List.of()); // the package may be a release older than the cluster
         response.put("version", ProjectMirror.copiedVersion());
       }
       case "report" -> ProjectMirror.report((Map<String, String>) request.get("files"));

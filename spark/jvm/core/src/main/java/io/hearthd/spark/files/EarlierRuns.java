@@ -38,7 +38,7 @@ final class EarlierRuns {
   }
 
   /** Returns the name of a path in the driver's directory, or null if it lies elsewhere. */
-  private static String nameOf(Path path) {
+  static String nameOf(Path path) {
     boolean isLocal = path != null && "file".equals(path.toUri().getScheme());
     return isLocal && Project.isWatched() ? Project.nameOf(path.toUri().getPath()) : null;
   }
@@ -46,6 +46,7 @@ final class EarlierRuns {
   /** Notes that this run creates, replaces or deletes all that a path holds. */
   static void startsAfresh(Path path) {
     String name = nameOf(path);
+    Notebooks.noteReplaced(name);
     if (name != null && recurs() && !Project.isHidden(path.getName())) {
       own.add(name);
     }
@@ -53,6 +54,7 @@ final class EarlierRuns {
 
   /** Fails if a write, such as "append to", would build on the files of an earlier run. */
   static void requireNoHistory(String write, Path path) {
+    Notebooks.requireOwn(write, nameOf(path));
     if (lacksHistory(path)) {
       throw new IllegalArgumentException(
           String.format(

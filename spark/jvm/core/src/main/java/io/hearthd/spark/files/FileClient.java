@@ -23,8 +23,10 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.FileUtil;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.spark.TaskContext;
 import org.apache.spark.api.plugin.ExecutorPlugin;
 import org.apache.spark.api.plugin.PluginContext;
+import org.apache.spark.util.TaskCompletionListener;
 
 /**
  * Forwards an executor's operations on its driver's files to FileServer. For a path that isRemote
@@ -49,8 +51,14 @@ public final class FileClient implements ExecutorPlugin {
   /** It is null unless this executor sees the driver's directory. */
   private static volatile String sharedDir;
 
+  private boolean hasProject;
+
+  /** The latest stage for which this executor knows the project's changed files. */
+  private int knownStage = -1;
+
   @Override
   public void init(PluginContext context, Map<String, String> conf) {
+    hasProject = conf.containsKey("project");
     String dir = conf.get("dir"); // a driver in client mode serves no directory
     if (dir != null && new File(dir, ".hearth-spark.properties").canWrite()) {
       sharedDir = dir;
@@ -67,6 +75,24 @@ public final class FileClient implements ExecutorPlugin {
       }
     }
     driver = context;
+  }
+
+  @Override
+  public synchronized void onTaskStart() {
+    TaskContext task = TaskContext.get();
+    if (!hasProject || task.stageId() <= knownStage) {
+      return;
+    }
+    try {
+      ChangedFiles.publish((String) ask("changes", ".", task.stageId()));
+      knownStage = task.stageId();
+    } catch (IOException e) { // Spark would only log an exception from here
+      TaskCompletionListener fail =
+          unused -> {
+            throw new UncheckedIOException(e);
+          };
+      task.addTaskCompletionListener(fail);
+    }
   }
 
   public static boolean isRemote(FileSystem fs, Path path) throws IOException {

@@ -7,6 +7,7 @@ import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.io.Serializable;
+import java.lang.management.ManagementFactory;
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
@@ -14,6 +15,7 @@ import java.nio.file.attribute.PosixFileAttributes;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.apache.hadoop.fs.FileSystem;
@@ -41,6 +43,7 @@ public final class FileServer implements DriverPlugin {
 
   private SparkContext context;
   private RawLocalFileSystem hadoop;
+  private ChangedFiles changes;
 
   /** In client mode, the server has only the datasets that SharedDisks has accepted. */
   private final boolean clusterMode;
@@ -56,7 +59,12 @@ public final class FileServer implements DriverPlugin {
       return Collections.emptyMap();
     }
     guardProject();
-    return Collections.singletonMap("dir", DIR.getPath());
+    Map<String, String> forExecutors = new HashMap<>();
+    forExecutors.put("dir", DIR.getPath());
+    if (ChangedFiles.ARCHIVE.exists()) {
+      forExecutors.put("project", "true");
+    }
+    return forExecutors;
   }
 
   private void guardProject() {
@@ -115,6 +123,8 @@ public final class FileServer implements DriverPlugin {
     switch (operation) {
       case "exists":
         return file.exists();
+      case "changes":
+        return changes().before((Integer) args[0]);
       case "status":
         return new Status(file);
       case "list":
@@ -159,6 +169,13 @@ public final class FileServer implements DriverPlugin {
       throw new IOException("an executor cannot replace the driver's directory");
     }
     return new Path(file.getPath());
+  }
+
+  private synchronized ChangedFiles changes() throws IOException {
+    if (changes == null) {
+      changes = new ChangedFiles(ManagementFactory.getRuntimeMXBean().getStartTime());
+    }
+    return changes;
   }
 
   private synchronized RawLocalFileSystem hadoop() throws IOException {

@@ -115,7 +115,7 @@ public final class Project {
       return;
     }
     for (String path : leftOutAt(name)) {
-      if (belongsTo(path, name) && !isFile(name) && !isFile(path)) {
+      if (belongsTo(path, name) && !isReplaced(name) && !isReplaced(path)) {
         notSent(path, name).raise();
       }
     }
@@ -130,7 +130,7 @@ public final class Project {
     if (name == null || changed.isEmpty() || isStream()) {
       return;
     }
-    String tags = String.valueOf(context.getLocalProperty("spark.job.tags"));
+    String tags = currentTags();
     int start = tags.indexOf(VERSION_TAG);
     if (start >= 0) { // a foreachBatch function's queries have no such tag
       requireVersion(
@@ -138,11 +138,16 @@ public final class Project {
     }
   }
 
+  /** Returns the tags of this thread's query, separated by commas. */
+  static String currentTags() {
+    return String.valueOf(context.getLocalProperty("spark.job.tags"));
+  }
+
   /** Fails if a glob, given as an absolute path, would overlook a file. */
   static synchronized void requireMatches(String glob) throws IOException {
     Glob pattern = new Glob(glob);
     for (String path : leftOut) {
-      boolean isLacking = pattern.reaches(path) && !isFile(path);
+      boolean isLacking = pattern.reaches(path) && !isReplaced(path);
       if (isLacking && !isOverwrittenPartOf(path, nameOf(glob))) {
         notSent(path, String.valueOf(new File(path).getParent())).raise();
       }
@@ -184,14 +189,14 @@ public final class Project {
             + " use --include (include= in Python), or shared storage");
   }
 
-  private static IncompleteInputError outdated(String path) {
+  static IncompleteInputError outdated(String path) {
     return new IncompleteInputError(
         "'"
             + shown(path)
             + "' has changed on your machine since this session began; call connect() again");
   }
 
-  private static String shown(String path) {
+  static String shown(String path) {
     return path.endsWith(UNLISTED) ? path.substring(0, path.length() - 2) : path;
   }
 
@@ -212,9 +217,13 @@ public final class Project {
     return entriesAt(leftOut, name);
   }
 
-  /** A file that the program has written itself, as with pandas, replaces the user's version. */
-  private static boolean isFile(String name) {
-    return new File(FileServer.DIR, name).isFile();
+  /**
+   * A file that the program has written itself, as with pandas, replaces the user's version. One
+   * that it has only appended to does not, and changes.py marks those.
+   */
+  private static boolean isReplaced(String name) {
+    return new File(FileServer.DIR, name).isFile()
+        && !new File(FileServer.DIR, ".hearth/appended/" + name).isFile();
   }
 
   private static List<String> changedAt(String name, long afterVersion) {
@@ -276,6 +285,7 @@ public final class Project {
 
   /** Notes that Spark is about to add to a dataset, which must be complete and current. */
   static synchronized void beginWrite(String name) throws IOException {
+    Notebooks.requireNotOnLaptop(name);
     requireCurrent(name);
     addDataset(name);
   }

@@ -121,6 +121,7 @@ public final class ProjectFileSystem extends DriverFileSystem {
     if (name == null || !recursive) {
       return super.delete(path, recursive);
     }
+    Notebooks.requireNotOnLaptop(name);
     EarlierRuns.startsAfresh(makeQualified(path));
     boolean wasMissing = isMissing(path);
     if (!wasMissing && !super.delete(path, true)) {

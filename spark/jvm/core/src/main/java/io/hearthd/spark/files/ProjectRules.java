@@ -47,6 +47,7 @@ public final class ProjectRules extends AbstractFunction1<SparkSessionExtensions
   private static final class CheckReads extends Rule<LogicalPlan> {
     @Override
     public LogicalPlan apply(LogicalPlan plan) {
+      Notebooks.requireCurrentModules(plan);
       plan.foreach(
           node -> {
             check(node);

@@ -91,6 +91,10 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       }
     }
 
+    private static void requireNotOnLaptop(Path path) {
+      Notebooks.requireNotOnLaptop(EarlierRuns.nameOf(path));
+    }
+
     // Writes of rows.
 
     private void checkFiles(LogicalPlan node) {
@@ -106,6 +110,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
         ((LogicalPlan) call(node, "target"))
             .foreach(
                 target -> {
+                  requireNotOnLaptop(locationOf(target));
                   EarlierRuns.requireNoHistory("change rows of", locationOf(target));
                   return BoxedUnit.UNIT;
                 });
@@ -114,8 +119,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
 
     private static boolean isDeltaChange(LogicalPlan node) {
       return node.getClass().getName().startsWith("org.apache.spark.sql.delta.commands.")
-          && node.nodeName().matches("(MergeInto|Update|Delete)Command")
-          && EarlierRuns.recurs();
+          && node.nodeName().matches("(MergeInto|Update|Delete)Command");
     }
 
     private void checkInsert(InsertIntoHadoopFsRelationCommand insert) {
@@ -154,6 +158,9 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
     }
 
     private static void checkMode(Path path, SaveMode mode, boolean isPartial) {
+      if (mode == SaveMode.Append || mode == SaveMode.Overwrite) { // the others keep what exists
+        requireNotOnLaptop(path);
+      }
       if (mode == SaveMode.Append) {
         EarlierRuns.requireNoHistory(APPEND, path);
       } else if (mode == SaveMode.Ignore) {
@@ -167,6 +174,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
 
     private void checkV2Write(LogicalPlan write) {
       Path path = locationOf(call(write, "table"));
+      requireNotOnLaptop(path);
       boolean isWhole =
           write.nodeName().equals("OverwriteByExpression")
               && call(write, "deleteExpr").toString().equals("true");
@@ -186,6 +194,10 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       boolean keepsNothing =
           sink.getClass().getName().matches(".*\\.(MemorySink|ConsoleTable\\$?|NoopTable\\$?)");
       Path checkpoint = qualify(new Path(stream.resolvedCheckpointLocation()));
+      for (Path path : new Path[] {output, checkpoint}) {
+        requireNotOnLaptop(path);
+        Notebooks.requireOwn("continue a stream in", EarlierRuns.nameOf(path));
+      }
       // Below the session's default location, a query without a name gets a random directory.
       boolean isRandom =
           !setting("spark.sql.streaming.checkpointLocation").isEmpty()

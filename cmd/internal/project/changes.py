@@ -1,0 +1,147 @@
+"""Keeps a job from taking an old or partial version of a project's file for the real one (ADR 0045).
+
+Both parts are audit hooks, which Python calls before each open. sitecustomize.py installs one of them.
+"""
+
+# These hooks run inside every open, where os.path is several times faster than pathlib.
+# ruff: noqa: PTH100, PTH101, PTH103, PTH105, PTH107, PTH110, PTH113, PTH116, PTH118, PTH120, PTH123, PTH211
+import json
+import os
+import stat
+import sys
+from contextlib import suppress
+from typing import Any, Dict, Optional, Tuple
+
+SUPPORT = os.path.dirname(os.path.abspath(__file__))
+PROJECT = os.path.dirname(SUPPORT)
+
+# Both of these are a JSON object, which says for each changed file whether it still exists.
+JOBS_CHANGES = os.path.join(SUPPORT, "changed")  # ChangedFiles.java writes it before a task starts
+NOTEBOOKS_CHANGES = "spark.hearth.changedFiles"  # a setting of the session, which Spark gives to each task
+
+# An empty file with this mode stands in for an outdated one. Native code cannot read it either, but a log can grow.
+STAND_IN_MODE = stat.S_IFREG | 0o200
+
+# Project.java reads this directory. It has an empty file for each file that an append has created.
+APPENDED = os.path.join(SUPPORT, "appended")
+
+
+class OutdatedFileError(Exception):
+    """It is no OSError, because programs take those for "there is no such file yet"."""
+
+
+def name_in_project(path: Any) -> Optional[str]:
+    """Takes an argument of open, and returns None unless that is one of the user's files."""
+    if isinstance(path, int):
+        return None
+    name = os.path.relpath(os.path.realpath(os.fsdecode(path)), os.path.realpath(PROJECT))
+    return None if name.split("/")[0] in ("..", ".hearth") else name
+
+
+def mode_of(path: Any) -> int:
+    """Returns 0 if there is no such file."""
+    try:
+        return os.stat(path).st_mode
+    except (OSError, ValueError):
+        return 0
+
+
+def refuse_outdated_files(directory: str) -> None:
+    """Installs the hook of an executor's Python, whose links to the project are in directory."""
+    task: Optional[int] = None
+    applied: Tuple[Optional[str], Optional[str]] = (None, None)
+
+    def begin_task() -> None:
+        nonlocal task, applied
+        contexts = getattr(sys.modules.get("pyspark.taskcontext"), "TaskContext", None)
+        context = contexts and contexts.get()
+        if not context or context.taskAttemptId() == task:
+            return
+        task = context.taskAttemptId()
+        of_job = None
+        with suppress(FileNotFoundError), open(JOBS_CHANGES, encoding="utf-8") as file:
+            of_job = file.read()
+        lists = (of_job, context.getLocalProperty(NOTEBOOKS_CHANGES))
+        if lists != applied:
+            for changes in filter(None, lists):
+                withdraw(json.loads(changes), directory)
+            applied = lists
+
+    def hook(event: str, args: Tuple[Any, ...]) -> None:
+        if event == "pickle.find_class":  # PySpark has no hook for a task's start, but then unpickles its function
+            begin_task()
+        elif event == "open" and mode_of(args[0]) == STAND_IN_MODE:
+            open_stand_in(args[0], args[2], in_notebook=applied[1] is not None)
+
+    sys.addaudithook(hook)
+
+
+def withdraw(changes: Dict[str, bool], directory: str) -> None:
+    """Replaces the outdated copies. Several Python processes may do that concurrently."""
+    extracted_ns = os.stat(__file__).st_mtime_ns  # the archive ends with this file
+    for name, exists in changes.items():
+        path = os.path.join(PROJECT, name)
+        with suppress(FileNotFoundError, NotADirectoryError):
+            status = os.stat(path)
+            is_from_udf = status.st_mtime_ns > extracted_ns and status.st_mode != STAND_IN_MODE
+            if is_from_udf or stat.S_ISDIR(status.st_mode) or (exists and status.st_mode == STAND_IN_MODE):
+                continue
+            if not exists:
+                os.remove(path)
+        if not exists:
+            continue
+        top = name.split("/")[0]
+        if not os.path.exists(os.path.join(PROJECT, top)):  # sitecustomize.py has linked the others
+            with suppress(FileExistsError):
+                os.symlink(os.path.join(PROJECT, top), os.path.join(directory, top))
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        stand_in = os.path.join(SUPPORT, f"stand-in-{os.getpid()}")
+        os.close(os.open(stand_in, os.O_WRONLY | os.O_CREAT, stat.S_IMODE(STAND_IN_MODE)))
+        os.replace(stand_in, path)
+
+
+def open_stand_in(path: Any, flags: int, in_notebook: bool) -> None:
+    """Fails unless the UDF only writes."""
+    name = name_in_project(path)
+    if name is None:
+        return
+    if flags & os.O_TRUNC:  # the UDF writes its own version
+        os.chmod(path, 0o600)
+    elif flags & os.O_ACCMODE == os.O_WRONLY:
+        pass
+    elif in_notebook:
+        raise OutdatedFileError(f"'{name}' has changed on your machine since this session began; call connect() again")
+    else:
+        raise OutdatedFileError(
+            f"the driver has changed '{name}', but executors have only the files that were sent; load it in the driver "
+            "and let the UDF use that variable, or keep the file on shared storage"
+        )
+
+
+def record_appends() -> None:
+    """Installs the hook of a driver's Python. A file that was not sent still lacks its start after an append."""
+
+    def mark(path: Any, is_partial: bool) -> None:
+        name = name_in_project(path)
+        if name is None:
+            return
+        marker = os.path.join(APPENDED, name)
+        if is_partial:
+            os.makedirs(os.path.dirname(marker), exist_ok=True)
+            open(marker, "w").close()
+        elif os.path.isfile(marker):
+            os.remove(marker)
+
+    def hook(event: str, args: Tuple[Any, ...]) -> None:
+        if event == "open" and args[2] & os.O_CREAT:
+            if args[2] & (os.O_TRUNC | os.O_EXCL):
+                mark(args[0], False)
+            elif args[2] & os.O_APPEND and not mode_of(args[0]):
+                mark(args[0], True)
+        elif event == "os.remove":
+            mark(args[0], False)
+        elif event == "os.rename":
+            source = name_in_project(args[0])
+            mark(args[1], source is not None and os.path.isfile(os.path.join(APPENDED, source)))
+
+    sys.addaudithook(hook)
