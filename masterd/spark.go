@@ -124,6 +124,7 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		App:  func(id model.JobID) (*model.Job, bool) { return m.fsm.View().Job(id) },
 		Site: func(t model.Tenant) sizing.Site { return endpoint.SizingSite(m.fsm.View(), t) },
 
+		TimeZone:    func() string { return m.fsm.View().Settings().TimeZone },
 		ChoosesSize: func() bool { return endpoint.ChoosesExecutorSize(m.fsm.View()) },
 	}).Run(ctx)
 }

@@ -58,6 +58,8 @@ type Config struct {
 	Site func(model.Tenant) sizing.Site
 	// ChoosesSize reports whether executors get a default size.
 	ChoosesSize func() bool
+	// TimeZone, if set, returns the cluster's setting of that name.
+	TimeZone func() string
 	// Drivers handles submissions in cluster mode.
 	Drivers submit.Service
 	REST    REST

@@ -167,7 +167,9 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 	c.update(func(p *peer) { p.app = l.id })
 	p := c.state()
 	c.send(p.dialect.RegisteredApplication(string(l.id), p.master))
-	warnings := []string{l.guardHint(), l.secretHint(), l.sizeHint(), l.g.cfg.Drivers.Workers().Warning(l.spec.Require)}
+	warnings := []string{
+		l.guardHint(), l.secretHint(), l.sizeHint(), l.zoneHint(), l.g.cfg.Drivers.Workers().Warning(l.spec.Require),
+	}
 	for _, warning := range warnings {
 		if warning != "" {
 			c.warn(warning)

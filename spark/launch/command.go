@@ -137,6 +137,9 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 			j.options = append(j.options, ids.Replace(opt))
 		}
 	}
+	if err := j.setExecutorZone(o.Spec.TimeZone); err != nil {
+		return Process{}, err
+	}
 	j.limitProcessors(in.executorProcessorLimit(j.options, paths), o.Cores)
 	argv, err := in.javaCommand(j, paths)
 	if err != nil {

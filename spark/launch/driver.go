@@ -48,8 +48,8 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 			delete(props, sparkconf.ExecutorEnvPrefix+name)
 		}
 	}
-	if o.Spec.TimeZone != "" {
-		in.applyTimeZone(o.Spec.TimeZone, j.env, props)
+	if err := j.setDriverZone(o.Spec.TimeZone, props); err != nil {
+		return Process{}, err
 	}
 	// Otherwise the job's choice applies, as on Standalone.
 	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" {
@@ -100,22 +100,6 @@ func reviseExecutorEnv(props map[string]string, submitted, kept Env) {
 	if len(masked) > 0 {
 		guard.RedactSecrets(props, masked)
 	}
-}
-
-// applyTimeZone gives a scheduled driver and its executors the schedule's zone in TZ, which the JVM, Spark SQL and
-// Python all follow. If the job or the cluster has chosen a zone for Spark in another way, TZ stays as it is, because
-// PySpark converts timestamps through Python's zone, and they would no longer agree with those in SQL.
-func (in *Installation) applyTimeZone(zone string, env Env, props map[string]string) {
-	const executorTZ = "spark.executorEnv.TZ"
-	javaOptions := props["spark.driver.defaultJavaOptions"] + " " + props["spark.driver.extraJavaOptions"]
-	chosenForSpark := props["spark.sql.session.timeZone"] != "" || strings.Contains(javaOptions, "-Duser.timezone=")
-	if _, own := env["TZ"]; !own {
-		if chosenForSpark || in.SetsTimeZone {
-			return
-		}
-		env["TZ"] = zone
-	}
-	props[executorTZ] = cmp.Or(props[executorTZ], env["TZ"])
 }
 
 // eventLogLimitVar has the size above which EventLog.java deletes the oldest part of the default event log.

@@ -78,6 +78,7 @@ func TestDriver_Process(t *testing.T) {
 		"spark.driver.host": "node7", "spark.driver.bindAddress": "10.0.0.7", "spark.driver.resourcesFile": "/run/gpu.json",
 		"spark.submit.deployMode": "client", "spark.authenticate": "true", "spark.authenticate.secret": " a\\ é",
 		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10",
+		"spark.executor.defaultJavaOptions":      "-Dhearth.driver.timeZone=${system:user.timezone}",
 	})
 	diff(t, "the request's properties", o.Spec.SparkProperties, before)
 
@@ -275,32 +276,6 @@ func TestDriver_AdaptsAllocationOnlyWithHearthsDefaults(t *testing.T) {
 	sizing.Defaults{Dynamic: true}.Write(submitted)
 	p, _ = driverOf(t, testInstallation(), driverRequest(submitted), Node{})
 	diff(t, "with Hearth's defaults", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs,allocation")
-}
-
-func TestDriver_HasTheSchedulesZoneUnlessAnotherIsChosen(t *testing.T) {
-	for name, tc := range map[string]struct {
-		submitted        props
-		env              []string
-		defaults         string
-		sparkEnv         bool
-		driver, executor string
-	}{
-		"nothing chosen":      {driver: "Asia/Tokyo", executor: "Asia/Tokyo"},
-		"TZ of the job":       {env: []string{"TZ=Europe/Rome"}, driver: "Europe/Rome", executor: "Europe/Rome"},
-		"TZ of the executors": {submitted: props{"spark.executorEnv.TZ": "UTC"}, driver: "Asia/Tokyo", executor: "UTC"},
-		"session of the job":  {submitted: props{"spark.sql.session.timeZone": "UTC"}},
-		"Java option":         {submitted: props{"spark.driver.extraJavaOptions": "-Duser.timezone=UTC"}},
-		"spark-defaults.conf": {defaults: "spark.sql.session.timeZone UTC"},
-		"spark-env.sh":        {sparkEnv: true},
-	} {
-		in, o := withDefaults(t, tc.defaults), driverRequest(props{}, tc.env...)
-		maps.Copy(o.Spec.SparkProperties, tc.submitted)
-		in.SetsTimeZone, o.Spec.TimeZone = tc.sparkEnv, "Asia/Tokyo"
-		p, written := driverOf(t, in, o, Node{})
-		if driver, executor := p.Env["TZ"], written["spark.executorEnv.TZ"]; driver != tc.driver || executor != tc.executor {
-			t.Errorf("%s: the driver has %q and executors have %q, want %q and %q", name, driver, executor, tc.driver, tc.executor)
-		}
-	}
 }
 
 func TestDriver_MergesTheWorkersLists(t *testing.T) {

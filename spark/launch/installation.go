@@ -36,8 +36,6 @@ type Installation struct {
 	DefaultLocalDirs string
 	// Env is the worker's environment after spark-env.sh.
 	Env Env
-	// SetsTimeZone is true if spark-env.sh has changed TZ.
-	SetsTimeZone bool
 }
 
 // Env is a process environment.
@@ -70,7 +68,6 @@ func Load(ctx context.Context, home string, environ []string, configure func(*ex
 	if err := in.load(ctx, home, configure); err != nil {
 		return nil, fmt.Errorf("load Spark from %s: %w", home, err)
 	}
-	in.SetsTimeZone = in.Env["TZ"] != ParseEnv(environ)["TZ"]
 	return in, nil
 }
 

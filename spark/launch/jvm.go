@@ -67,6 +67,7 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	siteOptions = append(siteOptions, j.overrideHostZone(siteOptions, in.Env)...)
 	agent := j.agentOptions()
 	argv := slices.Concat([]string{java}, agent, tempOptions(paths.TempDir), j.defaults, siteOptions)
 	if j.stock {

@@ -47,8 +47,10 @@ func MarkCopiedDefaults(props map[string]string, copied []string) {
 	}
 }
 
-// RemoveCopiedDefaults undoes CopyDefaults, but keeps the properties that the user has edited.
+// RemoveCopiedDefaults undoes CopyDefaults, but keeps the properties that the user has edited. It first removes the
+// option that reports a client-mode driver's time zone, which the file gets last.
 func RemoveCopiedDefaults(props map[string]string) {
+	sparkconf.RemoveDriverZone(props)
 	copied := strings.Fields(props[copiedDefaults])
 	for name := range maps.Clone(props) {
 		if !slices.Contains(copied, fingerprint(props, name)) {

@@ -220,6 +220,9 @@ func updateProperties(
 		return "", err
 	}
 	submit.MarkCopiedDefaults(props, copied)
+	if !sparkconf.IsStock(props) {
+		sparkconf.ReportDriverZone(props)
+	}
 	return size, atomicfile.Write(path, sparkconf.Encode(props), 0o600)
 }
 

@@ -16,6 +16,9 @@ import (
 	"github.com/hearthd/hearth/test/support/sparktest"
 )
 
+// reportsZone is the line with which executors follow the driver's time zone.
+const reportsZone = "spark.executor.defaultJavaOptions=-Dhearth.driver.timeZone=${system:user.timezone}\n"
+
 func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
 		`spark.driver.defaultJavaOptions="-javaagent:JAR=guard,disks"` + "\n" +
@@ -35,7 +38,7 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 			t.Fatal(err)
 		}
 		jar := path + jvm.AgentJarName
-		want = strings.Replace(want, "JAR", jar, 1)
+		want = strings.NewReplacer("JAR", jar, "spark.master=", reportsZone+"spark.master=").Replace(want)
 		if got, err := os.ReadFile(path); string(got) != want {
 			t.Errorf("got %q (error %v), want %q", got, err, want)
 		}
@@ -135,7 +138,7 @@ func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	}
 	for defaults, copied := range map[string]string{site: "spark.a=1\n", "": ""} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
-		want := copied + `spark.driver.defaultJavaOptions="-javaagent:` + path + jvm.AgentJarName + "=disks\"\nspark.master=m\n"
+		want := copied + `spark.driver.defaultJavaOptions="-javaagent:` + path + jvm.AgentJarName + "=disks\"\n" + reportsZone + "spark.master=m\n"
 		if _, err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}, nil, propertiesSite{}); err != nil {
 			t.Fatal(err)
 		}
