@@ -62,8 +62,7 @@ func attemptName(t *wire.ExecTask) string { return fmt.Sprintf("%d-%d", t.ID, t.
 // warnOfDiscardedFiles returns a line for the stderr of a task that has created a file in a private directory and
 // returns none. Only an executor's first such task gets it, because a run can have millions.
 func (x *executor) warnOfDiscardedFiles(t *wire.ExecTask, dir string) (warning string) {
-	isPrivate := t.Dir == "" // if a task falls back from its Dir, the driver warns
-	if !isPrivate || len(t.Return) > 0 || x.warnedOfFiles.Load() {
+	if t.Dir != "" || len(t.Return) > 0 || x.warnedOfFiles.Load() {
 		return ""
 	}
 	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, _ error) error {

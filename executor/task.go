@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hearthd/hearth/internal/trydir"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
@@ -15,13 +14,8 @@ import (
 func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture) {
 	res = wire.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
 	spec := t.spec
-	if found, err := trydir.Find(spec.Env); err != nil {
-		// This is only a warning, since the task runs. It already tells the user to copy files back.
-		res.ErrorCode = wire.TaskNoDirectory
-		x.warnedOfFiles.Store(true)
-	} else if found != "" {
-		spec.Dir = found
-	}
+	command, _ := model.Command{Env: spec.Env, Dir: spec.Dir}.WithStoredDir() // `hearth run` may be an old client
+	spec.Env, spec.Dir = command.Env, command.Dir
 	dir, err := taskDirectory(x.cfg.WorkDir, &spec)
 	if err != nil {
 		res.Outcome, res.Error = wire.TaskNotRun, err.Error()

@@ -103,6 +103,11 @@ const (
 func (a *agent) runLaunch(ctx context.Context, request *wire.LaunchRequest) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// The masters convert such a job only when the feature level rises, but it must not run in an empty directory.
+	if command, converted := request.Spec.Command.WithStoredDir(); converted {
+		request = new(*request)
+		request.Spec.Command = command
+	}
 	l := &launching{agent: a, ref: request.Ref, request: request}
 	for _, step := range launchSteps() {
 		if err := step.run(l, ctx); errors.Is(err, errReportedElsewhere) {
@@ -454,7 +459,7 @@ func withDirHint(req *wire.LaunchRequest, user *account.Account, err error) erro
 	if req.Spec.Kind == model.KindDriver {
 		return fmt.Errorf("%w (change or omit --chdir)", err)
 	}
-	return fmt.Errorf("%w (pass --chdir DIR or --private-dir)", err)
+	return fmt.Errorf("%w (send it with --project ., or use --private-dir or --chdir DIR)", err)
 }
 
 // endIfKilled ends a launch that has been killed. Its replacement may already be running.

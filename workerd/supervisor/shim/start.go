@@ -7,18 +7,15 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-
-	"github.com/hearthd/hearth/internal/trydir"
 )
 
 // start forks and executes c's program with its user, directory and cgroup, and returns after the exec. Any step may
 // block for as long as a file system does.
 func start(c Command) Result {
-	program, failure := resolveAsUser(&c)
+	program, failure := resolveAsUser(c)
 	if failure.Reason != "" {
 		return failure
 	}
@@ -38,24 +35,6 @@ func start(c Command) Result {
 		return execFailure(program, c, err)
 	}
 	return Result{PID: pid}
-}
-
-// tryDirectory handles a job that asks, through its environment, to run in the submitter's directory if this host has
-// it. If so, that becomes c's working directory. Otherwise c keeps its empty one and gets a warning in its stderr,
-// which tryDirectory also returns, to be appended to the error if the program is then not found.
-func tryDirectory(c *Command) (note string) {
-	dir, err := trydir.Find(c.Env)
-	if err != nil {
-		note = err.Error() + "; using an empty directory (send files with --file)"
-		_, _ = syscall.Write(c.Files[1], []byte("WARNING: Hearth: "+note+"\n"))
-		return "; " + note
-	}
-	if dir != "" {
-		c.Dir = dir
-		isPWD := func(entry string) bool { return strings.HasPrefix(entry, "PWD=") }
-		c.Env = append(slices.DeleteFunc(c.Env, isPWD), "PWD="+dir)
-	}
-	return ""
 }
 
 // resolve checks the working directory and finds the program.

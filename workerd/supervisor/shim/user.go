@@ -18,29 +18,18 @@ const (
 	capabilityVersion = 0x20080522
 )
 
-// resolveAsUser chooses c's working directory and finds its program, as the process would: with the file system
+// resolveAsUser checks c's working directory and finds its program, as the process would: with the file system
 // permissions of c.User, and inside its sandbox. It leaves the calling thread with the mounts and the new kernel
 // keyring that the process must inherit.
-func resolveAsUser(c *Command) (program string, failure Result) {
-	var note string
-	defer func() {
-		if failure.Reason == CommandNotFound {
-			failure = failed(failure.Reason, failure.Detail+note)
-		}
-	}()
+func resolveAsUser(c Command) (program string, failure Result) {
 	u := c.User
 	if u == nil {
-		note = tryDirectory(c)
-		return resolve(*c)
+		return resolve(c)
 	}
 	if err := setGroups(u.Groups); err != nil {
-		return "", execFailure(c.Argv[0], *c, err)
+		return "", execFailure(c.Argv[0], c, err)
 	}
-	// The sandbox depends on the working directory.
-	if err := asUser(u, func() { note = tryDirectory(c) }); err != nil {
-		return "", failed(SpawnFailed, err.Error())
-	}
-	if err := Confine(*c); err != nil {
+	if err := Confine(c); err != nil {
 		return "", failed(SpawnFailed, err.Error())
 	}
 	// Processes that share a kernel keyring can read each other's keys, whatever their users.
@@ -48,7 +37,7 @@ func resolveAsUser(c *Command) (program string, failure Result) {
 	if errno == syscall.EDQUOT || errno == syscall.ENOMEM { // other errors mean that there are no kernel keyrings
 		return "", failed(SpawnFailed, "create kernel keyring: "+errno.Error()+"; check kernel.keys.root_maxkeys")
 	}
-	if err := asUser(u, func() { program, failure = resolve(*c) }); err != nil {
+	if err := asUser(u, func() { program, failure = resolve(c) }); err != nil {
 		return "", failed(SpawnFailed, err.Error())
 	}
 	return program, failure
