@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -34,6 +35,10 @@ func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleReq
 	}
 	if err := req.Submission.ValidateRepeatable(); err != nil {
 		return nil, err
+	}
+	if name := req.Submission.Name; name == "." || name == ".." { // HTTP clients remove these from a path
+		return nil, fmt.Errorf("%w: a schedule cannot be named %q, because it would have no URL: give another --name",
+			model.ErrInvalid, name)
 	}
 	out, err := s.svc.SetSchedule(ctx, callInfo(ctx), req)
 	return convert.SetScheduleResponseToProto(out), err

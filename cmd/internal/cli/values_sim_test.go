@@ -28,6 +28,7 @@ func TestSimValues_HaveTheSameSpellingsEverywhere(t *testing.T) {
 
 		s.run("submit", "--masters", s.addr, "--name", "typed", "--cores", "08", "--memory", "1.5 GiB", "--max-runtime", "90min", "sleep", "60")
 		s.want("job show typed --submission", 0, "8", "1536m", "1h30m")
+		s.want("submit --private-dir --masters "+s.addr+" --name .. --schedule @daily true", cmdutil.ExitUsage, "would have no URL")
 		today := time.Now().Format(time.DateOnly)
 		s.want("job list --since "+today, 0, "typed")
 		s.want("operator audit --since yesterday", 0, "history_retention=14d")
