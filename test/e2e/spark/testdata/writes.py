@@ -51,11 +51,11 @@ def stream(checkpoint: object, output: object) -> int:
 
 
 def unnamed_stream() -> int:
-    """Its executors keep state below the driver's temporary directory."""
-    counts = spark.readStream.schema("value STRING").text(str(SHARED / "in")).groupBy().count()
-    query = counts.writeStream.trigger(availableNow=True).outputMode("complete").format("memory").queryName("seen").start()
-    query.awaitTermination()
-    return spark.table("seen").first()[0]
+    source = spark.readStream.schema("value STRING").text(str(SHARED / "in"))
+    if MODE == "client":  # its executors keep state at the path of the driver's temporary directory
+        source = source.dropDuplicates()
+    source.writeStream.trigger(availableNow=True).format("memory").queryName("seen").start().awaitTermination()
+    return spark.table("seen").count()
 
 
 def loop(path: str) -> int:
