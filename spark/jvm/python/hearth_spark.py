@@ -1,9 +1,17 @@
 """Stands in for the package hearth_spark inside a Spark job, so that a notebook's opening lines work there too."""
 import os
+import re
 import sys
 from importlib.machinery import PathFinder
 from importlib.util import module_from_spec
 from pathlib import Path
+
+# resultProperties in the hearth command has the same list.
+RESULT_PROPERTIES = (
+    r"spark\.sql\.(?:session\.timeZone|ansi\.[\w.]+|legacy\.[\w.]+|caseSensitive|timestampType|"
+    r"storeAssignmentPolicy|decimalOperations\.\w+|parser\.\w+|sources\.(?:default|partitionOverwriteMode)|"
+    r"\w+\.(?:mergeSchema|\w+RebaseModeIn\w+))"
+)
 
 
 class HearthError(Exception):
@@ -23,6 +31,8 @@ def connect(*, conf=None, **arguments):
         if value is not None:
             builder = builder.config(name, str(value).lower() if isinstance(value, bool) else str(value))
     spark = builder.getOrCreate()
+    if arguments.get("properties-file"):
+        _require_result_properties(spark, arguments["properties-file"])
     flags = _missing_flags(spark, arguments)
     if flags:
         print(
@@ -38,6 +48,17 @@ def download(path, **arguments):
     if arguments.get("out") is not None:
         raise HearthError("in a job, download() copies nothing, so leave out out=; `hearth job download` gets the files")
     return Path(path)
+
+
+def _require_result_properties(spark, path: "str | os.PathLike[str]") -> None:
+    """Fails if a file of properties, which a job does not apply, would have changed the job's results."""
+    if not os.path.isfile(path):  # it was not sent
+        return
+    text = Path(path).read_text(encoding="utf-8", errors="replace")
+    for name, value in re.findall(r"(?m)^[ \t]*(" + RESULT_PROPERTIES + r")[ \t=:]+(.*)", text):
+        chosen = spark.sparkContext.getConf().contains(name)
+        if not chosen and str(spark.conf.get(name)).lower() != value.strip().lower():
+            raise HearthError(f"a job does not apply {path}, whose {name} changes results; submit with --properties-file {path}")
 
 
 def _missing_flags(spark, arguments):

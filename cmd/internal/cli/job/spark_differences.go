@@ -36,7 +36,6 @@ var hostVariable = regexp.MustCompile(`^(HEARTH_|PYSPARK_|PYTHON|XDG_|LC_)|(^|_)
 
 // unpassedVariables warns of the variables that Python code reads and this shell has, but the job will lack.
 func unpassedVariables(code string, env []string, req submit.Request) (warnings []string) {
-	const submitArgs = "PYSPARK_SUBMIT_ARGS"
 	secrets, _ := model.ParseSecrets(req.Properties[model.SparkSecretsProperty]) // the spec reports the error
 	var missing []string
 	for _, name := range project.Variables(code) {
@@ -50,8 +49,8 @@ func unpassedVariables(code string, env []string, req submit.Request) (warnings 
 		warnings = append(warnings, fmt.Sprintf("your code reads %s, which your shell has but the job does not; "+
 			"add --env NAME, or --secret for a password", model.JoinFirst(missing, maxNamedPaths)))
 	}
-	if strings.Contains(code, submitArgs) || config.Getenv(env, submitArgs) != "" {
-		warnings = append(warnings, submitArgs+" has no effect on a job; pass its options to this command")
+	if strings.Contains(code, submitArgsVar) || config.Getenv(env, submitArgsVar) != "" {
+		warnings = append(warnings, submitArgsVar+" has no effect on a job; pass its options to this command")
 	}
 	return warnings
 }

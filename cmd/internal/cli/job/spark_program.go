@@ -26,8 +26,23 @@ import (
 )
 
 // setProgram makes req run the APPLICATION of the command line: a script, a jar, a SQL file, a module or a notebook.
-// It returns the program's Python code, if that is one local file.
+// It returns the program's Python code, if that is one local file. It refuses a program that would silently give
+// another result than on this machine.
 func (f *sparkFlags) setProgram(
+	cmd *cobra.Command, s cmdutil.Streams, req *submit.Request, application string, ps *problems,
+) (code string) {
+	ps.add(f.python.checkStartDir(application, req.Args))
+	code = f.chooseResource(cmd, s, req, application, ps)
+	allCode := code
+	if f.python.contents != nil {
+		allCode += f.python.contents.Code()
+	}
+	ps.add(checkSubmitArgs(allCode, s.Env, req.Properties))
+	return code
+}
+
+// chooseResource is setProgram without its checks.
+func (f *sparkFlags) chooseResource(
 	cmd *cobra.Command, s cmdutil.Streams, req *submit.Request, application string, ps *problems,
 ) (code string) {
 	req.Args = f.programArgs(cmd, application, req.Args, ps)
