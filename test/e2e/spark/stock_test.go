@@ -27,6 +27,7 @@ var stockDifferences = []difference{
 	{"has `HEARTH_` variables", `(variable |property spark.executorEnv.)HEARTH_\w+: <none>`},
 	{"has `_HEARTH_HEAP_BYTES`", `variable _HEARTH_HEAP_BYTES: <none>`},
 	{"has more entries in `PYTHONPATH`", `variable PYTHONPATH: <none> -> "[^:]*/.hearth:[^:]*/.hearth:[^:]*/.hearth-python"$`},
+	{"has the job's [time zone and locale]", `variable (LANG|LC_ALL|LC_CTYPE): `},
 	{"has other log links and scratch directories", `variable SPARK_((DRIVER_)?LOG_URL_STD\w+|EXECUTOR_DIRS):`},
 	{"does not name `slf4j-api` before Spark's other jars", `word "-cp (CONF|TEMP)/:SPARK_HOME/jars/slf4j-api-[\d.]+jar:SPARK_HOME/jars/\*": "x" -> <none>`},
 	{"does not name `slf4j-api` before Spark's other jars", `executor word "-cp CONF/:SPARK_HOME/jars/\*": <none>`},
