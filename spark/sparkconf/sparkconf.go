@@ -1,15 +1,17 @@
 package sparkconf
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/magiconair/properties"
+
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // DefaultsFile is the name of the default properties in a configuration directory.
@@ -52,12 +54,17 @@ func CustomEncryption(get func(name string) string) bool {
 	return false
 }
 
-// Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.
+var comment = regexp.MustCompile(`(?m)^[ \t]*[#!].*`)
+
+// Parse reads a properties file and trims its values, like Spark's Utils.getPropertiesFromFile.
 // References such as ${env:NAME} stay as they are, because Spark expands them on use.
 func Parse(data []byte) (map[string]string, error) {
-	// Unlike Java, the library fails on a continued last line, and ends one that has CRLF.
-	props, err := Decode(append(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), '\n'))
-	if err != nil { // its text may quote a secret
+	text, err := usertext.Decode(data, comment)
+	if err != nil {
+		return nil, err
+	}
+	props, err := Decode([]byte(text + "\n")) // unlike Java, the library fails on a continued last line
+	if err != nil {                           // its text may quote a secret
 		return nil, errors.New("not a valid properties file; check its backslashes")
 	}
 	trimmed := make(map[string]string, len(props))

@@ -16,6 +16,19 @@ func TestParse_FollowsSpark(t *testing.T) {
 	}
 }
 
+func TestParse_FollowsAByteOrderMarkAndRefusesLatin1(t *testing.T) {
+	for _, data := range []string{"\ufeffa ü\r\n", "\xff\xfea\x00 \x00\xfc\x00\r\x00\n\x00", "# M\xe4rz\na ü"} {
+		if got, err := Parse([]byte(data)); err != nil || !cmp.Equal(got, map[string]string{"a": "ü"}) {
+			t.Errorf("%q: got %q, %v", data, got, err)
+		}
+	}
+	for data, want := range map[string]string{"# M\xe4rz\na Z\xfcrich": "line 2 is not valid UTF-8", "a\x00 \x00b\x00": "line 1 has a NUL"} {
+		if got, err := Parse([]byte(data)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %q, %v, want %s", data, got, err, want)
+		}
+	}
+}
+
 func TestEncode_RoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.OneOf(rapid.String(), rapid.StringOf(rapid.RuneFrom([]rune(" \t\n\r\f\\=:#!u0é😀${}"))))
