@@ -71,6 +71,8 @@ type JobView struct {
 	// Replaces and Replacing are as in model.Job.
 	Replaces  []model.JobID `json:"replaces,omitempty"`
 	Replacing bool          `json:"replacing,omitempty"`
+	// Restarts is how often a batch job has run a command again after its process was lost, drained or preempted.
+	Restarts int `json:"restarts"`
 	// Stopping counts the processes that were told to stop and may still run. A terminal job can have some.
 	Stopping int `json:"stopping"`
 	// Rerunnable is set for a terminal job whose submission is on record.
@@ -142,6 +144,12 @@ func KindOf(s *model.JobSpec) (model.Kind, DeployMode) {
 
 // Processes returns the attempts of the job's driver, and then its executors.
 func (v JobView) Processes() []ExecutorView { return slices.Concat(v.Attempts, v.Executors) }
+
+// DescribeRestarts explains Restarts to the job's owner.
+func (v JobView) DescribeRestarts() string {
+	return "a command ran again " + model.Plural(v.Restarts, "time") +
+		" after its process was lost, drained or preempted; --retries 0 prevents that"
+}
 
 // StateCrashing is the JobView.ShownState of a job that keeps failing.
 const StateCrashing = "CRASHING"
@@ -228,7 +236,8 @@ type ProcessView struct {
 	Replace      bool              `json:"replace,omitempty"`
 	Notify       string            `json:"notify,omitempty"` // name of a webhook
 	// Retries is how often the job runs again after a failure: for a batch job, each index or the whole gang. It is
-	// absent for a service or a supervised driver without a limit, and for another job that runs only once.
+	// absent for a service or a supervised driver without a limit, and for another job that was submitted without
+	// --retries and is not run again after a failure. It is 0 for a job that is model.JobSpec.AtMostOnce.
 	Retries *int `json:"retries,omitempty"`
 	// ScheduledTime is the due time, if a schedule has started the job.
 	ScheduledTime string `json:"scheduled_time,omitempty"`
@@ -242,7 +251,7 @@ func ProcessViewOf(s *model.JobSpec) ProcessView {
 		Replace: s.Replace, Notify: s.Notify, ScheduledTime: s.ScheduledTime, RetryDelayMs: s.RetryDelayMs,
 	}
 	switch {
-	case s.Retries > 0, s.Completions > 1: // the default of an array is not 0
+	case s.Retries > 0, s.AtMostOnce, s.Completions > 1: // the default of an array is not 0
 		v.Retries = new(s.Retries)
 	case s.MaxFailures > 0:
 		v.Retries = new(s.MaxFailures - 1)

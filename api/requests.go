@@ -187,6 +187,8 @@ type JobRequest struct {
 	// process and its attempts, but nothing about executors, and no view has JobView.Wait. That
 	// makes it cheap enough for polling.
 	RecordOnly bool
+	// Brief leaves out JobView.Wait, which costs the master the most.
+	Brief bool
 }
 
 // WaitJobRequest is a blocking query for one job. Its result is that of a JobRequest with RecordOnly.

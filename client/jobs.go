@@ -76,6 +76,16 @@ func (c *Client) KillJob(ctx context.Context, id model.JobID, reason string) err
 		})
 }
 
+// KillJobs kills up to api.MaxKillJobs jobs atomically, so that none of them starts on the cores of another. Jobs that
+// have terminated or are unknown are no error; the response lists them. It kills nothing and returns model.ErrRejected
+// if the caller may not kill one of the active jobs, or if the cluster is below feature level 2.
+func (c *Client) KillJobs(ctx context.Context, req api.KillJobsRequest) (api.KillJobsResponse, error) {
+	return write(ctx, c, "kill "+model.Plural(len(req.Jobs), "job"), c.NewRequestID(),
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.KillJobsResponse, error) {
+			return m.KillJobs(ctx, info, req)
+		})
+}
+
 // KillDrivers kills all cluster-mode drivers. It requires the operator role.
 func (c *Client) KillDrivers(ctx context.Context, reason string) error {
 	return c.mutate(ctx, "kill all drivers", c.NewRequestID(),

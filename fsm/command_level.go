@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/hearthd/hearth/model"
@@ -30,7 +31,16 @@ func minLevel(c *replogv1.Command) uint32 {
 			return FeatureLevel2
 		}
 	}
+	if c.GetKillJobs() != nil || carriedSpec(c).GetAtMostOnce() {
+		return FeatureLevel2
+	}
 	return BaseFeatureLevel
+}
+
+// carriedSpec returns the job spec in a command, or nil.
+func carriedSpec(c *replogv1.Command) *replogv1.JobSpec {
+	return cmp.Or(c.GetSubmitJob().GetSpec(), c.GetStartUserServer().GetSpec(), c.GetRerun().GetSubmission(),
+		c.GetSetSchedule().GetSubmission(), c.GetRunSchedule().GetSubmission())
 }
 
 // checkLevel rejects a command that needs a higher feature level than the cluster has.

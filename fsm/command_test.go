@@ -133,7 +133,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"set_secret": 80, "delete_secrets": 81, "sign_in": 85, "link_user": 86,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "expire_jobs": 55, "preempt": 56,
-		"kill_drivers": 63, "start_user_server": 65,
+		"kill_drivers": 63, "kill_jobs": 96, "start_user_server": 65,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
 		"set_schedule": 90, "change_schedule": 91, "run_schedule": 92, "rerun": 93, "check_named_job": 94,
 	}
@@ -214,6 +214,7 @@ func samples() map[string]*replogv1.Command {
 		"expire_executors":  expire(sampleApp, 1, 7),
 		"expire_jobs":       expireJobs(sampleApp),
 		"kill_drivers":      killDrivers(),
+		"kill_jobs":         killJobs("app-20261130061500-0001"),
 	}
 	out["register_worker"].GetRegisterWorker().NewJournal = true
 	out["register_worker"].GetRegisterWorker().Archiving = true

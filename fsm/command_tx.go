@@ -256,6 +256,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.finishApp(c, k.FinishApp)
 	case *replogv1.Command_KillJob:
 		return t.killJob(c, k.KillJob)
+	case *replogv1.Command_KillJobs:
+		return t.killJobs(c, k.KillJobs)
 	case *replogv1.Command_SetTargets:
 		return t.setTargets(c, k.SetTargets)
 	case *replogv1.Command_NoteApp:

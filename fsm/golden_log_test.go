@@ -163,7 +163,7 @@ func appendLine(log []byte, c *replogv1.Command) []byte {
 
 // scriptedLog returns the clusters of a new golden log that random commands do not reach.
 func scriptedLog(t *testing.T) (log []byte) {
-	for _, script := range []func(*world){scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule, scriptSignOn} {
+	for _, script := range []func(*world){scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule, scriptSignOn, scriptLevel2Jobs} {
 		w := newWorld(t)
 		w.log = &log
 		script(w)

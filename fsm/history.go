@@ -72,7 +72,7 @@ func (t *tx) historyRecordOf(j *model.Job) *model.HistoryRecord {
 		State: j.State, Errored: j.Errored, ExitCode: j.ExitCode,
 		Reason: model.TrimText(t.reasonOf(j), model.MaxHistoryReasonBytes),
 		Cores:  j.Spec.Profile.Cores, MemoryMiB: j.Spec.Profile.MemoryMiB,
-		Completed: j.Completed, Completions: j.Spec.Completions,
+		Completed: j.Completed, Completions: j.Spec.Completions, Restarts: j.Restarts,
 		CoreMs: j.EvictedCoreMs, MemoryMiBMs: j.EvictedMemoryMiBMs,
 		FinishedCount: maps.Clone(j.FinishedCount), NextExecutor: j.NextExecutor,
 		Footprint: j.Footprint, EventLogApp: j.EventLogApp(), EventLog: eventLogOf(j),

@@ -41,8 +41,9 @@ func startsNewIndex(a *model.Job) bool {
 	return a.Batch.Next < a.Spec.Completions && retries < model.MaxWaitingRetries
 }
 
-// handleBatchExit records the outcome of e's index, and terminates the job after the last one.
-func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
+// handleBatchExit records the outcome of e's index, and terminates the job after the last one. ran is the result
+// of mayHaveRun.
+func (t *tx) handleBatchExit(a *model.Job, e *model.Executor, ran bool) {
 	if e.Cause == model.CauseStart && t.failUnstartable(a, e) {
 		return
 	}
@@ -59,7 +60,7 @@ func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
 		a.Completed++
 		acquit(j, e.Worker)
 	} else {
-		t.retryIndex(a, e)
+		t.retryIndex(a, e, ran)
 	}
 	switch total := a.Spec.Completions; {
 	case j.Failed >= maxUnstarted && j.Failed < total && e.Cause == model.CauseStart && t.startedNowhere(a):
@@ -85,7 +86,11 @@ func (t *tx) handleBatchExit(a *model.Job, e *model.Executor) {
 
 // retryIndex queues e's index again, or fails it. Only the command's own failures use a retry. Supervisor
 // crashes and OOM kills are bounded too, because the index may be their cause.
-func (t *tx) retryIndex(a *model.Job, e *model.Executor) {
+func (t *tx) retryIndex(a *model.Job, e *model.Executor, ran bool) {
+	if a.Spec.AtMostOnce && ran && e.Cause != model.CauseApp { // failAttempt finds no retry for CauseApp
+		failIndex(a, e)
+		return
+	}
 	if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
 		t.failAttempt(a, e)
 		return
@@ -97,6 +102,9 @@ func (t *tx) retryIndex(a *model.Job, e *model.Executor) {
 	if x.Crashes >= model.MaxCrashes {
 		failIndex(a, e)
 		return
+	}
+	if ran {
+		t.countRestart(a)
 	}
 	a.Batch.Waiting = append(a.Batch.Waiting, x)
 }
@@ -167,7 +175,7 @@ func failIndex(a *model.Job, e *model.Executor) {
 	j := a.Batch
 	j.Failed++
 	if j.Failed == 1 {
-		a.ExitCode, j.FirstFailure = exitCodeOf(e), describe(e)
+		a.ExitCode, j.FirstFailure = indexFailure(a, e)
 		if a.Spec.Completions > 1 {
 			j.FirstFailure = fmt.Sprintf("%d: %s", e.Batch.Index, j.FirstFailure)
 		}
@@ -176,6 +184,14 @@ func failIndex(a *model.Job, e *model.Executor) {
 		at, _ := slices.BinarySearch(j.FailedIndexes, e.Batch.Index)
 		j.FailedIndexes = slices.Insert(j.FailedIndexes, at, e.Batch.Index)
 	}
+}
+
+// indexFailure returns the exit code and the reason of an index that has failed for good.
+func indexFailure(a *model.Job, e *model.Executor) (exitCode int, reason string) {
+	if a.Spec.AtMostOnce && interrupted(e) {
+		return lastRun(e)
+	}
+	return exitCodeOf(e), describe(e)
 }
 
 // suspect counts a failure against a worker, and excludes it at QuickFailuresLimit.

@@ -71,6 +71,8 @@ func (t *tx) handleAttemptExit(d *model.Job, e *model.Executor, before model.Exe
 		t.relaunch(d, e, t.tick+model.DriverUnconfirmedExitMs)
 	case moving:
 		t.relaunch(d, e, t.tick)
+	case e.Cause == model.CauseKill && d.Spec.AtMostOnce: // by a drain
+		t.endJob(d, lost)
 	case oftenOutOfMemory(e, d.Finished):
 		t.countDriverFailure(d, e)
 	case e.Cause == model.CauseKill:

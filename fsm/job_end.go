@@ -59,7 +59,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	case j.IsDriver():
 		t.handleAttemptExit(j, e, before, how.known)
 	default:
-		t.handleExecutorExit(j, e, before)
+		t.handleExecutorExit(j, e, before, mayHaveRun(e, before, how))
 	}
 
 	// 4. Only a job that has survived the exit can be in a crash loop.

@@ -12,8 +12,8 @@ import (
 // This file implements the executor failure policy. All times are cluster clock ticks.
 
 // handleExecutorExit applies the failure policy to an active application after executor e exits. before is
-// e's last non-terminal state.
-func (t *tx) handleExecutorExit(a *model.Job, e *model.Executor, before model.ExecutorState) {
+// e's last non-terminal state, and ran is the result of mayHaveRun.
+func (t *tx) handleExecutorExit(a *model.Job, e *model.Executor, before model.ExecutorState, ran bool) {
 	refused := e.ReasonCode == model.ReasonOwnerRefused && t.refusedEverywhere(a)
 	if refused || t.hasBadRequirements(a, e) {
 		t.failApp(a, exitCodeOf(e), describe(e))
@@ -25,7 +25,11 @@ func (t *tx) handleExecutorExit(a *model.Job, e *model.Executor, before model.Ex
 	}
 	policy := a.Spec.Policy()
 	if policy.Exit == model.ExitEndsIndex {
-		t.handleBatchExit(a, e)
+		t.handleBatchExit(a, e, ran)
+		return
+	}
+	if a.Spec.AtMostOnce && ran {
+		t.endJob(a, failed(lastRun(e)))
 		return
 	}
 	// stableSince visits every executor. Only an exit that may count as a failure needs it, once per

@@ -92,7 +92,7 @@ func (t *tx) failsWhileStuck(a *model.Job) (stuck bool) {
 		return false
 	}
 	trial := cloneJob(a)
-	t.retryIndex(trial, exitedCulprit(a))
+	t.retryIndex(trial, exitedCulprit(a), true)
 	return trial.Batch.Failed > 0
 }
 
@@ -101,9 +101,10 @@ func (t *tx) restartGang(a *model.Job) {
 	j, e := a.Batch, exitedCulprit(a)
 	// The attempt counts as one index, which either fails or ends up in j.Waiting or j.Delayed.
 	j.Gang.Aborted, a.Completed = false, 0
-	t.retryIndex(a, e)
+	t.retryIndex(a, e, true) // other members may have run, even if the culprit has not
 	if j.Failed > 0 {
-		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, describe(e))))
+		_, reason := indexFailure(a, e)
+		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, reason)))
 		return
 	}
 	ranks := &j.Waiting

@@ -26,14 +26,64 @@ func (t *tx) killJob(c *replogv1.Command, p *replogv1.KillJob) Result {
 	if d, ok := t.sparkDriverOf(&j.Spec); ok {
 		return t.killContext(c, d, j, reason)
 	}
-	if j.Spec.Driver != "" && !t.mayManage(c, j.Principal, j.Verified) {
-		// The driver would go on, or fail and be restarted, so this kill could start a process as its owner.
-		return reject(model.RejectNotOwner,
-			"application %s was submitted by %s; a group may kill it only with its driver: use `hearth kill %[2]s`",
-			j.ID, j.Spec.Driver)
+	if res, ok := t.checkChildKill(c, j); !ok {
+		return res
 	}
 	t.kill(c, j, reason)
 	return Result{Job: j.ID}
+}
+
+// checkChildKill keeps a group from killing an application without the driver that has submitted it. The driver would
+// go on, or fail and be restarted, so the kill could start a process as its owner.
+func (t *tx) checkChildKill(c *replogv1.Command, j *model.Job) (Result, bool) {
+	if j.Spec.Driver == "" || t.mayManage(c, j.Principal, j.Verified) {
+		return Result{}, true
+	}
+	return reject(model.RejectNotOwner,
+		"application %s was submitted by %s; a group may kill it only with its driver: use `hearth kill %[2]s`",
+		j.ID, j.Spec.Driver), false
+}
+
+// killJobs kills jobs in one step, so that the scheduler never sees the cores of one as free for another. It skips the
+// jobs that have ended, because they keep ending while the user reads the list. The caller needs the same rights as
+// for killJob, for all the others.
+func (t *tx) killJobs(c *replogv1.Command, p *replogv1.KillJobs) Result {
+	var active []model.JobID
+	for _, id := range p.GetJobs() {
+		j, ok := t.findJob(model.JobID(id))
+		if !ok || j.Stopped() {
+			continue
+		}
+		res, ok := t.authorizeKill(c, j)
+		if d, hasSparkDriver := t.sparkDriverOf(&j.Spec); ok && hasSparkDriver {
+			res, ok = t.checkKillAccess(c, d)
+		} else if ok {
+			res, ok = t.checkChildKill(c, j)
+		}
+		if !ok {
+			return res
+		}
+		active = append(active, j.ID)
+	}
+	if len(active) == 0 { // the leader keeps a rejected command out of the log
+		return reject(model.RejectJobEnded, "all of these jobs have already ended, or are being killed")
+	}
+	for _, id := range active {
+		t.killJob(c, &replogv1.KillJob{Job: string(id), Reason: p.GetReason()}) // it may have ended with its driver
+		t.blockAppsOf(id)
+	}
+	return Result{}
+}
+
+// blockAppsOf gives the applications of a driver that is being killed no further executors. They stay active until
+// the driver has exited, and would otherwise start tasks on the cores of the other killed jobs.
+func (t *tx) blockAppsOf(id model.JobID) {
+	d, _ := t.findJob(id)
+	for _, a := range t.appsOf(d) {
+		if !a.ContextStopped {
+			t.editJob(a).BackoffUntil = t.tick + model.MaxKillGraceMs
+		}
+	}
 }
 
 // killDrivers is the killall of Standalone's REST API.

@@ -137,6 +137,8 @@ type exitStatus struct {
 	reason   string
 	code     model.ReasonCode
 	known    evidence
+	// unstarted is set if the worker has reported that it started no process, whatever the state of the record.
+	unstarted bool
 	// What the process used; 0 if no worker measured it.
 	cpuMs, maxRSSMiB, usedMemoryMiBMs int64
 }
@@ -257,6 +259,7 @@ func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
 	if rep.NeverStarted {
 		end.known = neverStartedIfPlaced
 	}
+	end.unstarted = rep.NeverStarted || rep.Cause == model.CauseStart
 	if rep.Signal > 0 && rep.Signal <= maxSignal {
 		end.signal = rep.Signal
 	}

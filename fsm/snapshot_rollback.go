@@ -120,6 +120,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 		t.tokens.insert([]byte(own.ID), own)
 		return true
 	})
+	t.failUnconfirmedStarts(backup, v)
 	return t.finishRollback()
 }
 
@@ -294,6 +295,7 @@ func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity,
 		Index: t.index, Wall: r.Wall, Principal: principalMaster,
 		Action: "recover cluster", Object: string(survivor), Outcome: model.AuditOK,
 	})
+	t.failUnconfirmedStarts(v, nil)
 	return t.finishRollback()
 }
 

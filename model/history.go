@@ -41,6 +41,7 @@ type HistoryRecord struct {
 	MemoryMiB   int64
 	Completed   int
 	Completions int
+	Restarts    int // see Job.Restarts
 	// CoreMs and MemoryMiBMs sum each process's allocation times the time from placement to exit.
 	CoreMs      int64
 	MemoryMiBMs int64
@@ -85,7 +86,7 @@ func (rec *HistoryRecord) AsJob() *Job {
 			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
 			ProcessSpec: ProcessSpec{ScheduledTime: rec.ScheduledTime},
 		},
-		Completed: rec.Completed, Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
+		Completed: rec.Completed, Restarts: rec.Restarts, Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
 		FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 		SubmittedTick: rec.SubmittedTick,

@@ -32,8 +32,8 @@ func (p Profile) Clone() Profile {
 	return p
 }
 
-// ExitDriverLost is the exit code of an application that lost its driver, and of a cluster-mode driver
-// that was lost with its worker. It denotes an infrastructure failure.
+// ExitDriverLost is the exit code of an application that lost its driver, and of a cluster-mode driver or an
+// AtMostOnce job that lost its process. It denotes an infrastructure failure.
 const ExitDriverLost = 255
 
 // ExitUnknown is the exit code of a Spark application whose driver did not run on a worker, or was not
@@ -76,6 +76,9 @@ type JobSpec struct {
 	// PythonLock pins the libraries that an earlier run has resolved. Only a rerun or a schedule has one. The FSM
 	// moves it to Job.PythonLock, so it is empty in Job.Spec.
 	PythonLock string
+	// AtMostOnce is set by an explicit --retries 0. A process that may have started is then never replaced, even if its
+	// worker was lost or drained or it was preempted. Its index, service or driver fails instead.
+	AtMostOnce bool
 
 	// The following fields are for applications.
 
@@ -141,12 +144,14 @@ func (s *JobSpec) LongRunning() bool { return s.Kind == KindService || s.Supervi
 // Relaunched reports whether a driver runs again if it fails or its worker is lost: it is supervised, or has retries.
 func (s *JobSpec) Relaunched() bool {
 	hasRetries := s.IsDriver() && s.MaxFailures > 1
-	return s.Supervise || hasRetries
+	supervised := s.Supervise && !s.AtMostOnce
+	return supervised || hasRetries
 }
 
 // LimitRetries applies --retries: the job runs again at most n times after a failure. Set Kind and Supervise first.
-// A batch job counts the retries of each index, and other kinds count all failures.
+// A batch job counts the retries of each index, and other kinds count all failures. With 0, the job is AtMostOnce.
 func (s *JobSpec) LimitRetries(n int) {
+	s.AtMostOnce = n == 0
 	switch {
 	case s.Kind == KindBatch:
 		s.Retries = n
@@ -263,6 +268,9 @@ type Job struct {
 	ContextStopped bool
 	Completed      int            // indexes that have succeeded
 	Batch          *BatchProgress // nil unless the application is a batch job
+	// Restarts counts how often a batch job has queued a command again that may have run in part, because its process
+	// was lost, drained, preempted or killed. A gang counts once for all members. Retries of failures do not count.
+	Restarts int
 	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.
 	CoresLeaving int
 	// Draining counts the executors that are DECOMMISSIONING because of a drain, and not preempted.

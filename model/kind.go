@@ -103,6 +103,12 @@ func (s *JobSpec) Policy() Policy {
 	if s.IsDriver() && !s.Supervise { // it will end by itself, and another attempt would repeat its work
 		p.Drain = DrainWait
 	}
+	if s.AtMostOnce && s.Kind == KindBatch { // a drain must not kill a command that has only just started
+		p.Drain = DrainWait
+	}
+	if s.AtMostOnce && s.Kind == KindService { // the exit fails the service before a replacement can start
+		p.Replace, p.Drain = ReplaceAfterExit, DrainRelaunch
+	}
 	if s.IsDriver() && !s.Relaunched() {
 		p.Exit, p.Stop = ExitEndsDriver, StopSignal
 	}
@@ -214,7 +220,7 @@ const (
 	DrainWait DrainRule = iota + 1
 	// DrainFinish lets the process finish, because a replacement would repeat its work.
 	DrainFinish
-	// DrainRelaunch kills the process, so that it is relaunched on another worker.
+	// DrainRelaunch kills the process, so that it is relaunched on another worker unless its job is AtMostOnce.
 	DrainRelaunch
 	// DrainReplace decommissions the process. The leader kills it once its replacement is RUNNING.
 	DrainReplace

@@ -50,7 +50,8 @@ func fullSizeTarget(a *Job, profile int) int {
 			target = min(target, a.Live[profile])
 		}
 	}
-	if a.CoresLeaving > 0 && a.Spec.Policy().Singleton { // no limit holds back the replacement of a victim
+	mustNotOverlap := a.Spec.Disconnect.Singleton() || a.Spec.AtMostOnce
+	if a.CoresLeaving > 0 && mustNotOverlap { // no limit holds back the replacement of a victim
 		target = min(target, a.Live[profile]+HoldCount(a, profile))
 	}
 	if j := a.Batch; j != nil { // an executor that is being killed holds its index until it exits

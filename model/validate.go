@@ -150,6 +150,10 @@ func (s JobSpec) validateBatch(bad func(string, ...any)) {
 		bad("retries %d: supported only for batch jobs", s.Retries)
 	case s.Retries < 0 || s.Retries > MaxRetries:
 		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
+	case s.AtMostOnce && s.Kind.HasDriver():
+		bad("at_most_once: supported only for batch jobs, services and cluster-mode drivers")
+	case s.AtMostOnce && max(s.Retries, s.MaxFailures-1) > 0:
+		bad("at_most_once: contradicts the job's retries; set only one of them")
 	case batch && s.Retries == 0 && s.RetryDelayMs != 0:
 		bad("retry delay: has no effect on a job without retries; add --retries")
 	case !batch && !s.IsDriver() && s.RetryDelayMs != 0:

@@ -87,6 +87,7 @@ Cluster/SubmitJob            m       s o C  d
 Cluster/KillJob              m       s o C  d
 Cluster/KillDrivers          m         o C
 Cluster/KillExecutors        m       s o C  d
+Cluster/KillJobs             m       s o C  d
 Cluster/FinishApp            m   c v s o C  d
 Cluster/SetTargets           m   c v s o C  d
 Cluster/DrainWorkers         m         o C

@@ -23,6 +23,8 @@ type ClusterService interface {
 	// KillJob kills a job. An application is KILLED immediately, and a running driver becomes terminal when its
 	// process exits. Leader only.
 	KillJob(ctx context.Context, call CallInfo, id model.JobID, reason string) error
+	// KillJobs kills jobs atomically. It kills none if the caller may not kill one that is active. Leader only.
+	KillJobs(ctx context.Context, call CallInfo, req api.KillJobsRequest) (api.KillJobsResponse, error)
 	// KillDrivers kills all cluster-mode drivers. Leader only.
 	KillDrivers(ctx context.Context, call CallInfo, reason string) error
 	// KillExecutors kills executors. They are replaced unless the target is lowered. Leader only.
@@ -103,6 +105,15 @@ func (s *clusterServer) FinishApp(ctx context.Context, in *pb.FinishAppRequest) 
 
 func (s *clusterServer) KillJob(ctx context.Context, in *pb.KillJobRequest) (*pb.Empty, error) {
 	return &pb.Empty{}, s.svc.KillJob(ctx, callInfo(ctx), model.JobID(in.GetJob()), in.GetReason())
+}
+
+func (s *clusterServer) KillJobs(ctx context.Context, in *pb.KillJobsRequest) (*pb.KillJobsResponse, error) {
+	req := convert.KillJobsRequestFromProto(in)
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	out, err := s.svc.KillJobs(ctx, callInfo(ctx), req)
+	return convert.KillJobsResponseToProto(out), err
 }
 
 func (s *clusterServer) KillDrivers(ctx context.Context, in *pb.KillDriversRequest) (*pb.Empty, error) {
@@ -254,6 +265,13 @@ func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req api.Fi
 func (c *clusterClient) KillJob(ctx context.Context, call CallInfo, id model.JobID, reason string) error {
 	_, err := callWrite(withCall(ctx, call), c.pb.KillJob, &pb.KillJobRequest{Job: string(id), Reason: reason})
 	return err
+}
+
+func (c *clusterClient) KillJobs(
+	ctx context.Context, call CallInfo, req api.KillJobsRequest,
+) (api.KillJobsResponse, error) {
+	out, err := callWrite(withCall(ctx, call), c.pb.KillJobs, convert.KillJobsRequestToProto(req))
+	return convert.KillJobsResponseFromProto(out), err
 }
 
 func (c *clusterClient) KillDrivers(ctx context.Context, call CallInfo, reason string) error {

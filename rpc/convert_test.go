@@ -139,6 +139,8 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"archive limits":         roundTrip(convert.ArchiveLimitsToProto, convert.ArchiveLimitsFromProto),
 		"submit response":        roundTrip(convert.SubmitJobResponseToProto, convert.SubmitJobResponseFromProto),
 		"finish request":         roundTrip(convert.FinishAppRequestToProto, convert.FinishAppRequestFromProto),
+		"kill jobs request":      roundTrip(convert.KillJobsRequestToProto, convert.KillJobsRequestFromProto),
+		"kill jobs response":     roundTrip(convert.KillJobsResponseToProto, convert.KillJobsResponseFromProto),
 		"kill executors request": roundTrip(convert.KillExecutorsRequestToProto, convert.KillExecutorsRequestFromProto),
 		"set targets request":    roundTrip(convert.SetTargetsRequestToProto, convert.SetTargetsRequestFromProto),
 		"jobs response":          roundTrip(convert.JobsResponseToProto, convert.JobsResponseFromProto),

@@ -280,6 +280,10 @@ func (f *fakeServices) Audit(context.Context, api.AuditRequest) (api.AuditRespon
 
 func (f *fakeServices) RecordAudit(context.Context, wire.RecordAuditRequest) error { return nil }
 
+func (f *fakeServices) KillJobs(context.Context, CallInfo, api.KillJobsRequest) (api.KillJobsResponse, error) {
+	return api.KillJobsResponse{}, nil
+}
+
 func (f *fakeServices) KillDrivers(context.Context, CallInfo, string) error { return nil }
 
 func (f *fakeServices) SaveSnapshot(context.Context, bool) ([]byte, error) { return []byte{1}, nil }

@@ -91,6 +91,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 	return map[string]method{
 		pb.Cluster_SubmitJob_FullMethodName:          {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_KillJob_FullMethodName:            {route: proposal, rule: jobKiller},
+		pb.Cluster_KillJobs_FullMethodName:           {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_KillDrivers_FullMethodName:        {route: proposal, rule: operator, audit: true},
 		pb.Cluster_KillExecutors_FullMethodName:      {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_FinishApp_FullMethodName:          {route: proposal, rule: sessionToken},

@@ -31,7 +31,7 @@ func TestSubmit_AllFields(t *testing.T) {
 	want := model.JobSpec{
 		Name: "n", Named: true, User: "http", Kind: model.KindBatch, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
 		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
-		Queue:   "q", Prefer: map[string]string{"c": "d"},
+		Queue:   "q", Prefer: map[string]string{"c": "d"}, AtMostOnce: true,
 		ProcessSpec: model.ProcessSpec{
 			Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
 			Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},

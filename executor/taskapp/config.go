@@ -54,6 +54,9 @@ type Config struct {
 	// NoPrefetch sends a task only when a slot is free, so a task cancelled before then never
 	// starts. By default short tasks are queued on the executors.
 	NoPrefetch bool
+	// AtMostOnce fails the tasks of a lost executor instead of running them again. It implies NoPrefetch, because the
+	// driver cannot tell whether a prefetched task has started.
+	AtMostOnce bool
 	// Pause, if set, selects results that the consumer must see before another task is dispatched.
 	// They are delivered with Paused set, and each requires one call to Resume. Pause runs on the
 	// scheduler's goroutine, may be called twice for a result and must not block.

@@ -56,7 +56,7 @@ func New(cfg Config) (*Driver, error) {
 		App: d.App, Killer: cfg.Client, Exclude: d.exclude,
 		CoresPerTask: cfg.CoresPerTask, MaxRunning: cfg.MaxRunning, NoPrefetch: cfg.NoPrefetch, Pause: cfg.Pause,
 		SuspectAfter: cfg.SuspectAfter, ExecutorTimeout: cfg.ExecutorTimeout, AnnounceWait: cfg.AnnounceWait,
-		Spill: cfg.Spill, Observer: cfg.Observer, Logger: cfg.Logger,
+		AtMostOnce: cfg.AtMostOnce, Spill: cfg.Spill, Observer: cfg.Observer, Logger: cfg.Logger,
 	})
 	if !cfg.plain {
 		var err error

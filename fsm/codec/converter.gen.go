@@ -225,6 +225,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.MemoryMiB = (*source).MemoryMib
 		modelHistoryRecord.Completed = decodeInt32((*source).Completed)
 		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
+		modelHistoryRecord.Restarts = decodeInt32((*source).Restarts)
 		modelHistoryRecord.CoreMs = (*source).CoreMs
 		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
 		modelHistoryRecord.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
@@ -284,6 +285,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.SubmissionDigest = (*source).SubmissionDigest
 		replogv1HistoryRecord.ScheduledTime = (*source).ScheduledTime
 		replogv1HistoryRecord.Errored = (*source).Errored
+		replogv1HistoryRecord.Restarts = encodeInt32((*source).Restarts)
 		replogv1HistoryRecord.SubmittedTick = (*source).SubmittedTick
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
@@ -355,6 +357,7 @@ func JobFromProto(source *v1.Job) *model.Job {
 		modelJob.ContextStopped = (*source).ContextStopped
 		modelJob.Completed = decodeInt32((*source).Completed)
 		modelJob.Batch = pReplogv1BatchProgressToPModelBatchProgress((*source).Batch)
+		modelJob.Restarts = decodeInt32((*source).Restarts)
 		modelJob.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelJob.Draining = decodeInt32((*source).Draining)
 		modelJob.PeerReleased = (*source).PeerReleased
@@ -444,6 +447,7 @@ func JobStatusToProto(source *model.Job) *v1.Job {
 		replogv1Job.RaisedTick = (*source).RaisedTick
 		replogv1Job.InBarrier = (*source).InBarrier
 		replogv1Job.AwaitsBarrier = (*source).AwaitsBarrier
+		replogv1Job.Restarts = encodeInt32((*source).Restarts)
 		replogv1Job.ContextStopped = (*source).ContextStopped
 		replogv1Job.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Job.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
@@ -914,6 +918,7 @@ func SpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.Profile = ProfileFromProto((*source).Profile)
 		modelJobSpec.PythonLock = (*source).PythonLock
+		modelJobSpec.AtMostOnce = (*source).AtMostOnce
 		modelJobSpec.CoresMax = decodeInt32((*source).CoresMax)
 		modelJobSpec.Executors = decodeInt32((*source).Executors)
 		modelJobSpec.Completions = decodeInt32((*source).Completions)
@@ -955,6 +960,7 @@ func SpecToProto(source model.JobSpec) *v1.JobSpec {
 	replogv1JobSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
 	replogv1JobSpec.PythonLock = source.PythonLock
 	replogv1JobSpec.Named = source.Named
+	replogv1JobSpec.AtMostOnce = source.AtMostOnce
 	replogv1JobSpec.Supervise = source.Supervise
 	replogv1JobSpec.SparkSubmit = source.SparkSubmit
 	replogv1JobSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)

@@ -91,6 +91,7 @@ func (s *ClusterService) prepareSpec(
 		spec.Spark.PeerHost = call.From
 	}
 	spec.RequireCapabilities()
+	fitFeatureLevel(s.View(), spec)
 	sizing, err = sizeExecutors(s.View(), spec, cmp.Or(call.Principal, spec.User))
 	if err != nil {
 		return "", err
@@ -99,6 +100,14 @@ func (s *ClusterService) prepareSpec(
 		return "", err
 	}
 	return sizing, checkUploads(ctx, s.Uploads, spec.AllArtifacts())
+}
+
+// fitFeatureLevel keeps a driver with --retries 0 from being refused before an upgrade is finalized. Without
+// supervision it runs at most once in any case, and Spark jobs from YARN often have spark.yarn.maxAppAttempts=1.
+func fitFeatureLevel(v *fsm.View, spec *model.JobSpec) {
+	if v.FeatureLevel() < fsm.FeatureLevel2 && spec.IsDriver() && !spec.Supervise {
+		spec.AtMostOnce = false
+	}
 }
 
 // FinishApp terminates an application at its driver's request.
@@ -242,6 +251,9 @@ func (s *ClusterService) Job(ctx context.Context, req api.JobRequest) (api.JobVi
 	j, err := find(v, who, req.ID)
 	if err != nil {
 		return api.JobView{}, err
+	}
+	if req.Brief {
+		return s.Views.briefDetail(v, j, who), nil
 	}
 	return s.Views.jobDetail(v, j, who), nil
 }

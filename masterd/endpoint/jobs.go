@@ -157,13 +157,19 @@ func (vs *Views) describeJob(v *fsm.View, who api.Reader, id string) (api.JobVie
 }
 
 // jobDetail describes a job with its attempts and executors, and with what it waits for.
-func (vs *Views) jobDetail(v *fsm.View, j *model.Job, who api.Reader) (view api.JobView) {
+func (vs *Views) jobDetail(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
+	view := vs.briefDetail(v, j, who)
+	view.Wait = vs.waits(v, who)(j)
+	return view
+}
+
+// briefDetail is jobDetail without the Wait, for which the master sorts the whole queue.
+func (vs *Views) briefDetail(v *fsm.View, j *model.Job, who api.Reader) (view api.JobView) {
 	if j.IsDriver() {
 		view = vs.mergedDetail(v, j, who)
 	} else {
 		view = vs.appDetail(v, j, who)
 	}
-	view.Wait = vs.waits(v, who)(j)
 	if view.Terminal {
 		view.PeakUsedMiB = peakUsedMiB(&view, vs.Stats.JobSeries(j.ID))
 	}

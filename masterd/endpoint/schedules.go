@@ -107,6 +107,7 @@ func (s *ScheduleService) checkSubmission(
 	ctx context.Context, call rpc.CallInfo, key model.JobKey, spec model.JobSpec,
 ) (*replogv1.JobSpec, error) {
 	spec.User, spec.PythonLock, spec.ScheduledTime = userOf(call, spec.User), "", ""
+	fitFeatureLevel(s.Views.View(), &spec)
 	stored := codec.SpecToProto(spec)
 	_, err := s.Prepare(ctx, key, new(spec.Clone()))
 	return stored, err

@@ -308,7 +308,7 @@ func (vs *Views) jobView(v *fsm.View, j *model.Job) api.JobView {
 		SubmittedAt: model.RFC3339(j.SubmittedWall),
 		StartedAt:   model.RFC3339(j.StartedWall), EndedAt: model.RFC3339(j.EndedWall),
 		JobSpecView: api.SpecViewOf(&j.Spec), Footprint: api.FootprintView(j.Footprint), ChangeIndex: j.ChangeIndex,
-		Replaces: j.Replaces, Replacing: j.Replacing, Stopping: v.StoppingProcesses(j.ID),
+		Replaces: j.Replaces, Replacing: j.Replacing, Stopping: v.StoppingProcesses(j.ID), Restarts: j.Restarts,
 	}
 	view.Kind, view.DeployMode = kindOf(v, j)
 	view.Scheduled = j.Spec.Driver == "" && v.Scheduled(j.JobKey())

@@ -55,6 +55,10 @@ type Converters interface {
 	SubmitJobResponseFromProto(*pb.SubmitJobResponse) api.SubmitJobResponse
 	FinishAppRequestToProto(api.FinishAppRequest) *pb.FinishAppRequest
 	FinishAppRequestFromProto(*pb.FinishAppRequest) api.FinishAppRequest
+	KillJobsRequestToProto(api.KillJobsRequest) *pb.KillJobsRequest
+	KillJobsRequestFromProto(*pb.KillJobsRequest) api.KillJobsRequest
+	KillJobsResponseToProto(api.KillJobsResponse) *pb.KillJobsResponse
+	KillJobsResponseFromProto(*pb.KillJobsResponse) api.KillJobsResponse
 	KillExecutorsRequestToProto(api.KillExecutorsRequest) *pb.KillExecutorsRequest
 	KillExecutorsRequestFromProto(*pb.KillExecutorsRequest) api.KillExecutorsRequest
 	SetTargetsRequestToProto(api.SetTargetsRequest) *pb.SetTargetsRequest

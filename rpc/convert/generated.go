@@ -948,6 +948,7 @@ func JobRequestFromProto(source *v1.JobRequest) api.JobRequest {
 		apiJobRequest.Strong = (*source).Strong
 		apiJobRequest.Unique = (*source).Unique
 		apiJobRequest.RecordOnly = (*source).RecordOnly
+		apiJobRequest.Brief = (*source).Brief
 	}
 	return apiJobRequest
 }
@@ -958,6 +959,7 @@ func JobRequestToProto(source api.JobRequest) *v1.JobRequest {
 	clusterv1JobRequest.Strong = source.Strong
 	clusterv1JobRequest.Unique = source.Unique
 	clusterv1JobRequest.RecordOnly = source.RecordOnly
+	clusterv1JobRequest.Brief = source.Brief
 	return &clusterv1JobRequest
 }
 
@@ -972,6 +974,7 @@ func JobSpecFromProto(source *v1.JobSpec) model.JobSpec {
 		modelJobSpec.Queue = (*source).Queue
 		modelJobSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
 		modelJobSpec.PythonLock = (*source).PythonLock
+		modelJobSpec.AtMostOnce = (*source).AtMostOnce
 		modelJobSpec.CoresMax = decodeInt((*source).CoresMax)
 		modelJobSpec.Executors = decodeInt((*source).Executors)
 		modelJobSpec.Completions = decodeInt((*source).Completions)
@@ -1013,6 +1016,7 @@ func JobSpecToProto(source model.JobSpec) *v1.JobSpec {
 	clusterv1JobSpec.Retries = encodeInt(source.Retries)
 	clusterv1JobSpec.Named = source.Named
 	clusterv1JobSpec.PythonLock = source.PythonLock
+	clusterv1JobSpec.AtMostOnce = source.AtMostOnce
 	clusterv1JobSpec.Supervise = source.Supervise
 	clusterv1JobSpec.SparkSubmit = source.SparkSubmit
 	clusterv1JobSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
@@ -1098,6 +1102,7 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 			}
 		}
 		apiJobView.Replacing = (*source).Replacing
+		apiJobView.Restarts = decodeInt((*source).Restarts)
 		apiJobView.Stopping = decodeInt((*source).Stopping)
 		apiJobView.Rerunnable = (*source).Rerunnable
 		apiJobView.Scheduled = (*source).Scheduled
@@ -1188,6 +1193,7 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 	clusterv1JobView.ElapsedMs = source.ElapsedMs
 	clusterv1JobView.Wait = pApiWaitViewToPClusterv1WaitView(source.Wait)
 	clusterv1JobView.ElasticExecutors = source.ElasticExecutors
+	clusterv1JobView.Restarts = encodeInt(source.Restarts)
 	clusterv1JobView.DeployMode = string(source.DeployMode)
 	clusterv1JobView.PeakUsedMib = source.PeakUsedMiB
 	clusterv1JobView.Driver = pApiDriverProcessToPClusterv1DriverProcess(source.Driver)
@@ -1291,6 +1297,68 @@ func KillExecutorsRequestToProto(source api.KillExecutorsRequest) *v1.KillExecut
 	clusterv1KillExecutorsRequest.Executors = ExecutorIDsToProto(source.Executors)
 	clusterv1KillExecutorsRequest.Reason = source.Reason
 	return &clusterv1KillExecutorsRequest
+}
+
+func KillJobsRequestFromProto(source *v1.KillJobsRequest) api.KillJobsRequest {
+	var apiKillJobsRequest api.KillJobsRequest
+	if source != nil {
+		if (*source).Jobs != nil {
+			apiKillJobsRequest.Jobs = make([]model.JobID, len((*source).Jobs))
+			for i := 0; i < len((*source).Jobs); i++ {
+				apiKillJobsRequest.Jobs[i] = model.JobID((*source).Jobs[i])
+			}
+		}
+		apiKillJobsRequest.Reason = (*source).Reason
+	}
+	return apiKillJobsRequest
+}
+
+func KillJobsRequestToProto(source api.KillJobsRequest) *v1.KillJobsRequest {
+	var clusterv1KillJobsRequest v1.KillJobsRequest
+	if source.Jobs != nil {
+		clusterv1KillJobsRequest.Jobs = make([]string, len(source.Jobs))
+		for i := 0; i < len(source.Jobs); i++ {
+			clusterv1KillJobsRequest.Jobs[i] = modelJobIDToString(source.Jobs[i])
+		}
+	}
+	clusterv1KillJobsRequest.Reason = source.Reason
+	return &clusterv1KillJobsRequest
+}
+
+func KillJobsResponseFromProto(source *v1.KillJobsResponse) api.KillJobsResponse {
+	var apiKillJobsResponse api.KillJobsResponse
+	if source != nil {
+		if (*source).Ended != nil {
+			apiKillJobsResponse.Ended = make([]api.EndedJob, len((*source).Ended))
+			for i := 0; i < len((*source).Ended); i++ {
+				apiKillJobsResponse.Ended[i] = pClusterv1EndedJobToApiEndedJob((*source).Ended[i])
+			}
+		}
+		if (*source).Stopping != nil {
+			apiKillJobsResponse.Stopping = make([]model.JobID, len((*source).Stopping))
+			for j := 0; j < len((*source).Stopping); j++ {
+				apiKillJobsResponse.Stopping[j] = model.JobID((*source).Stopping[j])
+			}
+		}
+	}
+	return apiKillJobsResponse
+}
+
+func KillJobsResponseToProto(source api.KillJobsResponse) *v1.KillJobsResponse {
+	var clusterv1KillJobsResponse v1.KillJobsResponse
+	if source.Ended != nil {
+		clusterv1KillJobsResponse.Ended = make([]*v1.EndedJob, len(source.Ended))
+		for i := 0; i < len(source.Ended); i++ {
+			clusterv1KillJobsResponse.Ended[i] = apiEndedJobToPClusterv1EndedJob(source.Ended[i])
+		}
+	}
+	if source.Stopping != nil {
+		clusterv1KillJobsResponse.Stopping = make([]string, len(source.Stopping))
+		for j := 0; j < len(source.Stopping); j++ {
+			clusterv1KillJobsResponse.Stopping[j] = modelJobIDToString(source.Stopping[j])
+		}
+	}
+	return &clusterv1KillJobsResponse
 }
 
 func KillRequestFromProto(source *v1.KillRequest) wire.KillRequest {
@@ -2950,6 +3018,13 @@ func apiDemandViewToPClusterv1DemandView(source api.DemandView) *v1.DemandView {
 	return &clusterv1DemandView
 }
 
+func apiEndedJobToPClusterv1EndedJob(source api.EndedJob) *v1.EndedJob {
+	var clusterv1EndedJob v1.EndedJob
+	clusterv1EndedJob.Id = modelJobIDToString(source.ID)
+	clusterv1EndedJob.State = string(source.State)
+	return &clusterv1EndedJob
+}
+
 func apiFootprintViewToPClusterv1Footprint(source api.FootprintView) *v1.Footprint {
 	var clusterv1Footprint v1.Footprint
 	clusterv1Footprint.PeakExecutors = encodeInt(source.PeakExecutors)
@@ -3582,6 +3657,15 @@ func pClusterv1DriverProcessToPApiDriverProcess(source *v1.DriverProcess) *api.D
 		pApiDriverProcess = &apiDriverProcess
 	}
 	return pApiDriverProcess
+}
+
+func pClusterv1EndedJobToApiEndedJob(source *v1.EndedJob) api.EndedJob {
+	var apiEndedJob api.EndedJob
+	if source != nil {
+		apiEndedJob.ID = model.JobID((*source).Id)
+		apiEndedJob.State = model.JobState((*source).State)
+	}
+	return apiEndedJob
 }
 
 func pClusterv1ExecutorHelloToPWireExecutorHello(source *v1.ExecutorHello) *wire.ExecutorHello {

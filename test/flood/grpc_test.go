@@ -54,6 +54,7 @@ func grpcEntries() []entry {
 		}},
 		{name: "Cluster.KillJob", kind: changes, request: func(u *user) any { return &pb.KillJobRequest{Job: u.app()} }},
 		{name: "Cluster.KillJob", variant: "driver", kind: changes, request: func(u *user) any { return &pb.KillJobRequest{Job: u.driver()} }},
+		{name: "Cluster.KillJobs", kind: changes, request: func(u *user) any { return &pb.KillJobsRequest{Jobs: []string{u.app()}} }},
 		{name: "Cluster.KillExecutors", kind: changes, worker: true, request: func(u *user) any {
 			app := u.app()
 			running := u.c.Running(model.JobID(app), 1, callTimeout)

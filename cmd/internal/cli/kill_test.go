@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +33,14 @@ func (w killRecorder) Job(ctx context.Context, r api.JobRequest) (api.JobView, e
 func (w killRecorder) KillJob(_ context.Context, _ rpc.CallInfo, id model.JobID, _ string) error {
 	*w.killed = append(*w.killed, string(id))
 	return nil
+}
+
+func (w killRecorder) KillJobs(_ context.Context, _ rpc.CallInfo, req api.KillJobsRequest) (api.KillJobsResponse, error) {
+	for _, id := range req.Jobs {
+		*w.killed = append(*w.killed, string(id))
+	}
+	slices.Sort(*w.killed)
+	return api.KillJobsResponse{Stopping: req.Jobs}, nil
 }
 
 func TestKill_ResolvesAllIDsFirst(t *testing.T) {

@@ -54,7 +54,9 @@ type Options struct {
 	// Retries is the number of times to retry a failed task. Reruns after executor loss do not
 	// count.
 	Retries int
-	Timeout time.Duration // per try; zero means no limit
+	// AtMostOnce fails a task whose executor is lost, instead of running it again.
+	AtMostOnce bool
+	Timeout    time.Duration // per try; zero means no limit
 	// EnforceMemory makes MemoryMiB a hard limit.
 	EnforceMemory bool
 	// Secrets are as in model.ProcessSpec. Every task inherits them from its executor.

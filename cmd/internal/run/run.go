@@ -153,7 +153,7 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	r.drv, err = taskapp.New(taskapp.Config{
 		Client: r.deps.Client, Spec: r.spec(), Listen: r.p.bind, Advertise: r.p.host, OnDemand: true,
 		CoresPerTask: r.p.Cores, MaxRunning: r.p.Jobs, NoPrefetch: r.p.Halt.stops(), Pause: r.mayHalt,
-		Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
+		AtMostOnce: r.p.AtMostOnce, Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
 	})
 	if err != nil {
 		return Summary{}, CodeUsage, err

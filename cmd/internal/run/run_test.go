@@ -231,6 +231,26 @@ func TestRun_RerunsLostTasks(t *testing.T) {
 	}
 }
 
+func TestRun_AtMostOnceFailsLostTasks(t *testing.T) {
+	testtier.Real(t)
+	t.Parallel()
+	c := newCluster(t, 2, 2)
+	ends := 0
+	options := Options{Command: "echo {}; sleep 0.05", Sources: lists(numbers(40)), AtMostOnce: true}
+	r := runOn(t.Context(), t, c, options, func(d *Deps) {
+		d.TaskEnded = func(TaskEnd) {
+			if ends++; ends == 8 {
+				c.mu.Lock()
+				c.kill[0]()
+				c.mu.Unlock()
+			}
+		}
+	})
+	if s := r.sum; s.Reruns != 0 || s.Failed < 1 || s.Failed > 2 || s.Succeeded != 40-s.Failed || !strings.Contains(r.stderr, "not run again") {
+		t.Errorf("got %+v and stderr %q, want only the tasks of one executor to fail", s, r.stderr)
+	}
+}
+
 func TestRun_InterruptFinishesApp(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()

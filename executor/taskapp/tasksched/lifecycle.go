@@ -201,6 +201,11 @@ func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
 		switch {
 		case t.cancelled:
 			l.drop(t, wire.TaskKilled, "cancelled; executor terminated: "+reason)
+		case l.cfg.AtMostOnce:
+			res := notDone(t, wire.TaskFailed, "lost with its executor, and not run again: "+reason)
+			res.Executor = ex.info.ID
+			r := l.deliver(t, &res)
+			r.Host, r.Worker = ex.info.Host, ex.info.Worker
 		case crashed && t.blame(ex.info.Worker, len(held) == 1):
 			text := fmt.Sprintf("crashed its executor %d times; last exit: %s", MaxCrashes, reason)
 			res := notDone(t, wire.TaskFailed, text)

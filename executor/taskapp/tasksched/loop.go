@@ -71,7 +71,7 @@ func newLoop(s *Scheduler, session Session) *loop {
 	return &loop{
 		cfg: s.cfg, log: s.cfg.Logger, session: session,
 		wake: s.wake, calls: s.calls, submits: &s.submits, mail: &s.mail, updates: s.updates, out: &s.out,
-		rules:      loadRules{taskCores: s.cfg.CoresPerTask, noPrefetch: s.cfg.NoPrefetch},
+		rules:      loadRules{taskCores: s.cfg.CoresPerTask, noPrefetch: s.cfg.NoPrefetch || s.cfg.AtMostOnce},
 		kills:      newKillList(),
 		executors:  make(map[model.ExecutorID]*executorEntry),
 		byConn:     make(map[*conn]*executorEntry),

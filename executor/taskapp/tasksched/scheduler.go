@@ -31,6 +31,7 @@ type Config struct {
 	CoresPerTask    int
 	MaxRunning      int
 	NoPrefetch      bool
+	AtMostOnce      bool
 	Pause           func(*wire.TaskResult) bool
 	SuspectAfter    time.Duration
 	ExecutorTimeout time.Duration

@@ -47,7 +47,8 @@ type SubmitRequest struct {
 	// allows, or 1.
 	Executors *int32 `protobuf:"varint,6,opt,name=executors,proto3,oneof" json:"executors,omitempty"`
 	// Run again up to this many times after a failure. A batch job counts for each index, and the default
-	// is 3 for an array and otherwise 0. A service has no limit by default.
+	// is 3 for an array and otherwise 0. A service has no limit by default. An explicit 0 means at most
+	// once: the job also fails if its process is lost, drained or preempted.
 	Retries *int32 `protobuf:"varint,7,opt,name=retries,proto3,oneof" json:"retries,omitempty"`
 	// Cores per executor. Default: 1.
 	Cores *int32 `protobuf:"varint,8,opt,name=cores,proto3,oneof" json:"cores,omitempty"`
@@ -1020,7 +1021,9 @@ type Job struct {
 	// Set for a terminal job whose submission is on record.
 	Rerunnable bool `protobuf:"varint,33,opt,name=rerunnable,proto3" json:"rerunnable,omitempty"`
 	// The IDs of the jobs that this one has replaced, at most 10.
-	Replaces      []string `protobuf:"bytes,34,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	Replaces []string `protobuf:"bytes,34,rep,name=replaces,proto3" json:"replaces,omitempty"`
+	// How often a batch job has run a command again after its process was lost, drained or preempted.
+	Restarts      int32 `protobuf:"varint,35,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1291,6 +1294,13 @@ func (x *Job) GetReplaces() []string {
 		return x.Replaces
 	}
 	return nil
+}
+
+func (x *Job) GetRestarts() int32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
 }
 
 type Driver struct {
@@ -3059,7 +3069,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\asummary\x18\x02 \x01(\tR\asummary\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05never\x18\x04 \x01(\bR\x05never\x12\x1a\n" +
-	"\bposition\x18\x05 \x01(\x05R\bposition\"\x88\t\n" +
+	"\bposition\x18\x05 \x01(\x05R\bposition\"\xa4\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3101,7 +3111,8 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"rerunnable\x18! \x01(\bR\n" +
 	"rerunnable\x12\x1a\n" +
-	"\breplaces\x18\" \x03(\tR\breplaces\x1a:\n" +
+	"\breplaces\x18\" \x03(\tR\breplaces\x12\x1a\n" +
+	"\brestarts\x18# \x01(\x05R\brestarts\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"U\n" +

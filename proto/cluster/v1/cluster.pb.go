@@ -291,6 +291,167 @@ func (x *KillJobRequest) GetReason() string {
 	return ""
 }
 
+// Kills nothing if the caller may not kill one of the active jobs. It needs feature level 2.
+type KillJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From 1 to 14,000 full IDs.
+	Jobs          []string `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	Reason        string   `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillJobsRequest) Reset() {
+	*x = KillJobsRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillJobsRequest) ProtoMessage() {}
+
+func (x *KillJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillJobsRequest.ProtoReflect.Descriptor instead.
+func (*KillJobsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *KillJobsRequest) GetJobs() []string {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *KillJobsRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type KillJobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The jobs that had terminated before the kill could reach them.
+	Ended []*EndedJob `protobuf:"bytes,1,rep,name=ended,proto3" json:"ended,omitempty"`
+	// The jobs that may still have a process.
+	Stopping      []string `protobuf:"bytes,2,rep,name=stopping,proto3" json:"stopping,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillJobsResponse) Reset() {
+	*x = KillJobsResponse{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillJobsResponse) ProtoMessage() {}
+
+func (x *KillJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillJobsResponse.ProtoReflect.Descriptor instead.
+func (*KillJobsResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *KillJobsResponse) GetEnded() []*EndedJob {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+func (x *KillJobsResponse) GetStopping() []string {
+	if x != nil {
+		return x.Stopping
+	}
+	return nil
+}
+
+type EndedJob struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Empty if the cluster has no record of the job.
+	State         string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndedJob) Reset() {
+	*x = EndedJob{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndedJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndedJob) ProtoMessage() {}
+
+func (x *EndedJob) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndedJob.ProtoReflect.Descriptor instead.
+func (*EndedJob) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *EndedJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *EndedJob) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
 // Kills all cluster-mode drivers.
 type KillDriversRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -301,7 +462,7 @@ type KillDriversRequest struct {
 
 func (x *KillDriversRequest) Reset() {
 	*x = KillDriversRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -313,7 +474,7 @@ func (x *KillDriversRequest) String() string {
 func (*KillDriversRequest) ProtoMessage() {}
 
 func (x *KillDriversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -326,7 +487,7 @@ func (x *KillDriversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriversRequest.ProtoReflect.Descriptor instead.
 func (*KillDriversRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *KillDriversRequest) GetReason() string {
@@ -347,7 +508,7 @@ type KillExecutorsRequest struct {
 
 func (x *KillExecutorsRequest) Reset() {
 	*x = KillExecutorsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +520,7 @@ func (x *KillExecutorsRequest) String() string {
 func (*KillExecutorsRequest) ProtoMessage() {}
 
 func (x *KillExecutorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +533,7 @@ func (x *KillExecutorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutorsRequest.ProtoReflect.Descriptor instead.
 func (*KillExecutorsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *KillExecutorsRequest) GetApp() string {
@@ -418,7 +579,7 @@ type SetTargetsRequest struct {
 
 func (x *SetTargetsRequest) Reset() {
 	*x = SetTargetsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -430,7 +591,7 @@ func (x *SetTargetsRequest) String() string {
 func (*SetTargetsRequest) ProtoMessage() {}
 
 func (x *SetTargetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -443,7 +604,7 @@ func (x *SetTargetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargetsRequest.ProtoReflect.Descriptor instead.
 func (*SetTargetsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SetTargetsRequest) GetApp() string {
@@ -535,7 +696,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +708,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +721,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Activity) GetExecutor() int64 {
@@ -594,7 +755,7 @@ type AwaitLeaderRequest struct {
 
 func (x *AwaitLeaderRequest) Reset() {
 	*x = AwaitLeaderRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -606,7 +767,7 @@ func (x *AwaitLeaderRequest) String() string {
 func (*AwaitLeaderRequest) ProtoMessage() {}
 
 func (x *AwaitLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -619,7 +780,7 @@ func (x *AwaitLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitLeaderRequest.ProtoReflect.Descriptor instead.
 func (*AwaitLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AwaitLeaderRequest) GetOtherThan() string {
@@ -655,7 +816,7 @@ type JobsRequest struct {
 
 func (x *JobsRequest) Reset() {
 	*x = JobsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +828,7 @@ func (x *JobsRequest) String() string {
 func (*JobsRequest) ProtoMessage() {}
 
 func (x *JobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +841,7 @@ func (x *JobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsRequest.ProtoReflect.Descriptor instead.
 func (*JobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobsRequest) GetAll() bool {
@@ -769,7 +930,7 @@ type JobsResponse struct {
 
 func (x *JobsResponse) Reset() {
 	*x = JobsResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -781,7 +942,7 @@ func (x *JobsResponse) String() string {
 func (*JobsResponse) ProtoMessage() {}
 
 func (x *JobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -794,7 +955,7 @@ func (x *JobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsResponse.ProtoReflect.Descriptor instead.
 func (*JobsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobsResponse) GetStaleness() *StalenessView {
@@ -847,14 +1008,16 @@ type JobRequest struct {
 	// A name means the only active job of that name, and is refused if there are several.
 	Unique bool `protobuf:"varint,3,opt,name=unique,proto3" json:"unique,omitempty"`
 	// Describes one driver or one application, and not the whole job. The id cannot be a name.
-	RecordOnly    bool `protobuf:"varint,4,opt,name=record_only,json=recordOnly,proto3" json:"record_only,omitempty"`
+	RecordOnly bool `protobuf:"varint,4,opt,name=record_only,json=recordOnly,proto3" json:"record_only,omitempty"`
+	// Leaves out why the job waits.
+	Brief         bool `protobuf:"varint,5,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobRequest) Reset() {
 	*x = JobRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +1029,7 @@ func (x *JobRequest) String() string {
 func (*JobRequest) ProtoMessage() {}
 
 func (x *JobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +1042,7 @@ func (x *JobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRequest.ProtoReflect.Descriptor instead.
 func (*JobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobRequest) GetId() string {
@@ -910,6 +1073,13 @@ func (x *JobRequest) GetRecordOnly() bool {
 	return false
 }
 
+func (x *JobRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
 type WaitJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -920,7 +1090,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1102,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1115,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WaitJobRequest) GetJob() string {
@@ -972,7 +1142,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1154,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1167,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkersResponse) GetStaleness() *StalenessView {
@@ -1025,7 +1195,7 @@ type WorkerChoice struct {
 
 func (x *WorkerChoice) Reset() {
 	*x = WorkerChoice{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1207,7 @@ func (x *WorkerChoice) String() string {
 func (*WorkerChoice) ProtoMessage() {}
 
 func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1220,7 @@ func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerChoice.ProtoReflect.Descriptor instead.
 func (*WorkerChoice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WorkerChoice) GetIds() []string {
@@ -1079,7 +1249,7 @@ type DrainWorkersRequest struct {
 
 func (x *DrainWorkersRequest) Reset() {
 	*x = DrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1261,7 @@ func (x *DrainWorkersRequest) String() string {
 func (*DrainWorkersRequest) ProtoMessage() {}
 
 func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1274,7 @@ func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1137,7 +1307,7 @@ type UndrainWorkersRequest struct {
 
 func (x *UndrainWorkersRequest) Reset() {
 	*x = UndrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1319,7 @@ func (x *UndrainWorkersRequest) String() string {
 func (*UndrainWorkersRequest) ProtoMessage() {}
 
 func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1332,7 @@ func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*UndrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UndrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -1182,7 +1352,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1364,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1377,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DrainResponse) GetWorkers() []string {
@@ -1231,7 +1401,7 @@ type DrainView struct {
 
 func (x *DrainView) Reset() {
 	*x = DrainView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1413,7 @@ func (x *DrainView) String() string {
 func (*DrainView) ProtoMessage() {}
 
 func (x *DrainView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1426,7 @@ func (x *DrainView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainView.ProtoReflect.Descriptor instead.
 func (*DrainView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DrainView) GetReason() string {
@@ -1303,7 +1473,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1485,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1498,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetSettingsRequest) GetValues() map[string]string {
@@ -1347,7 +1517,7 @@ type RaftServersResponse struct {
 
 func (x *RaftServersResponse) Reset() {
 	*x = RaftServersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1529,7 @@ func (x *RaftServersResponse) String() string {
 func (*RaftServersResponse) ProtoMessage() {}
 
 func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1542,7 @@ func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServersResponse.ProtoReflect.Descriptor instead.
 func (*RaftServersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RaftServersResponse) GetMasters() []*MasterView {
@@ -1391,7 +1561,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +1573,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +1586,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1435,7 +1605,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1617,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1630,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveMasterRequest) GetId() string {
@@ -1479,7 +1649,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1661,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1674,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FinalizeUpgradeResponse) GetFeatureLevel() uint32 {
@@ -1523,7 +1693,7 @@ type GossipMembersResponse struct {
 
 func (x *GossipMembersResponse) Reset() {
 	*x = GossipMembersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1705,7 @@ func (x *GossipMembersResponse) String() string {
 func (*GossipMembersResponse) ProtoMessage() {}
 
 func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1718,7 @@ func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMembersResponse.ProtoReflect.Descriptor instead.
 func (*GossipMembersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GossipMembersResponse) GetMembers() []*GossipMemberView {
@@ -1574,7 +1744,7 @@ type ChangeGossipKeysRequest struct {
 
 func (x *ChangeGossipKeysRequest) Reset() {
 	*x = ChangeGossipKeysRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1756,7 @@ func (x *ChangeGossipKeysRequest) String() string {
 func (*ChangeGossipKeysRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1769,7 @@ func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChangeGossipKeysRequest) GetAction() string {
@@ -1644,7 +1814,7 @@ type GossipKeysView struct {
 
 func (x *GossipKeysView) Reset() {
 	*x = GossipKeysView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1826,7 @@ func (x *GossipKeysView) String() string {
 func (*GossipKeysView) ProtoMessage() {}
 
 func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1839,7 @@ func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysView.ProtoReflect.Descriptor instead.
 func (*GossipKeysView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GossipKeysView) GetKeys() []*GossipKeyView {
@@ -1718,7 +1888,7 @@ type GossipKeyView struct {
 
 func (x *GossipKeyView) Reset() {
 	*x = GossipKeyView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1900,7 @@ func (x *GossipKeyView) String() string {
 func (*GossipKeyView) ProtoMessage() {}
 
 func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1913,7 @@ func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeyView.ProtoReflect.Descriptor instead.
 func (*GossipKeyView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GossipKeyView) GetId() string {
@@ -1801,7 +1971,7 @@ type SettingsView struct {
 
 func (x *SettingsView) Reset() {
 	*x = SettingsView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +1983,7 @@ func (x *SettingsView) String() string {
 func (*SettingsView) ProtoMessage() {}
 
 func (x *SettingsView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +1996,7 @@ func (x *SettingsView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingsView.ProtoReflect.Descriptor instead.
 func (*SettingsView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SettingsView) GetSpreadOutApps() bool {
@@ -2020,7 +2190,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2202,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2215,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Identity) GetUser() string {
@@ -2113,7 +2283,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2295,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2308,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Queue) GetName() string {
@@ -2210,7 +2380,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2392,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2405,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Group) GetName() string {
@@ -2277,7 +2447,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2459,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2472,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Grant) GetName() string {
@@ -2335,7 +2505,7 @@ type StalenessView struct {
 
 func (x *StalenessView) Reset() {
 	*x = StalenessView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2517,7 @@ func (x *StalenessView) String() string {
 func (*StalenessView) ProtoMessage() {}
 
 func (x *StalenessView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2530,7 @@ func (x *StalenessView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StalenessView.ProtoReflect.Descriptor instead.
 func (*StalenessView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StalenessView) GetMaster() string {
@@ -2446,7 +2616,7 @@ type ClusterView struct {
 
 func (x *ClusterView) Reset() {
 	*x = ClusterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2628,7 @@ func (x *ClusterView) String() string {
 func (*ClusterView) ProtoMessage() {}
 
 func (x *ClusterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2641,7 @@ func (x *ClusterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterView.ProtoReflect.Descriptor instead.
 func (*ClusterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ClusterView) GetVersion() int64 {
@@ -2598,7 +2768,7 @@ type AlarmView struct {
 
 func (x *AlarmView) Reset() {
 	*x = AlarmView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2780,7 @@ func (x *AlarmView) String() string {
 func (*AlarmView) ProtoMessage() {}
 
 func (x *AlarmView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2793,7 @@ func (x *AlarmView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlarmView.ProtoReflect.Descriptor instead.
 func (*AlarmView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AlarmView) GetKind() string {
@@ -2675,7 +2845,7 @@ type MasterView struct {
 
 func (x *MasterView) Reset() {
 	*x = MasterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2857,7 @@ func (x *MasterView) String() string {
 func (*MasterView) ProtoMessage() {}
 
 func (x *MasterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2870,7 @@ func (x *MasterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterView.ProtoReflect.Descriptor instead.
 func (*MasterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MasterView) GetId() string {
@@ -2833,7 +3003,7 @@ type WorkerView struct {
 
 func (x *WorkerView) Reset() {
 	*x = WorkerView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +3015,7 @@ func (x *WorkerView) String() string {
 func (*WorkerView) ProtoMessage() {}
 
 func (x *WorkerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3028,7 @@ func (x *WorkerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerView.ProtoReflect.Descriptor instead.
 func (*WorkerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WorkerView) GetId() string {
@@ -3126,8 +3296,10 @@ type JobView struct {
 	// Absent unless the job waits.
 	Wait             *WaitView `protobuf:"bytes,86,opt,name=wait,proto3" json:"wait,omitempty"`
 	ElasticExecutors bool      `protobuf:"varint,87,opt,name=elastic_executors,json=elasticExecutors,proto3" json:"elastic_executors,omitempty"`
-	DeployMode       string    `protobuf:"bytes,100,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
-	PeakUsedMib      int64     `protobuf:"varint,110,opt,name=peak_used_mib,json=peakUsedMib,proto3" json:"peak_used_mib,omitempty"`
+	// How often a batch job has run a command again after its process was lost, drained or preempted.
+	Restarts    int64  `protobuf:"varint,88,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	DeployMode  string `protobuf:"bytes,100,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	PeakUsedMib int64  `protobuf:"varint,110,opt,name=peak_used_mib,json=peakUsedMib,proto3" json:"peak_used_mib,omitempty"`
 	// This field and the following ones are for jobs in cluster mode.
 	Driver    *DriverProcess  `protobuf:"bytes,101,opt,name=driver,proto3" json:"driver,omitempty"`
 	Supervise bool            `protobuf:"varint,102,opt,name=supervise,proto3" json:"supervise,omitempty"`
@@ -3145,7 +3317,7 @@ type JobView struct {
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3329,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3342,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobView) GetVersion() int64 {
@@ -3495,6 +3667,13 @@ func (x *JobView) GetElasticExecutors() bool {
 	return false
 }
 
+func (x *JobView) GetRestarts() int64 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
+}
+
 func (x *JobView) GetDeployMode() string {
 	if x != nil {
 		return x.DeployMode
@@ -3587,7 +3766,7 @@ type WaitView struct {
 
 func (x *WaitView) Reset() {
 	*x = WaitView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +3778,7 @@ func (x *WaitView) String() string {
 func (*WaitView) ProtoMessage() {}
 
 func (x *WaitView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +3791,7 @@ func (x *WaitView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitView.ProtoReflect.Descriptor instead.
 func (*WaitView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WaitView) GetCode() string {
@@ -3674,7 +3853,7 @@ type DriverProcess struct {
 
 func (x *DriverProcess) Reset() {
 	*x = DriverProcess{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3865,7 @@ func (x *DriverProcess) String() string {
 func (*DriverProcess) ProtoMessage() {}
 
 func (x *DriverProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3878,7 @@ func (x *DriverProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverProcess.ProtoReflect.Descriptor instead.
 func (*DriverProcess) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DriverProcess) GetWorker() string {
@@ -3776,7 +3955,7 @@ type AmountView struct {
 
 func (x *AmountView) Reset() {
 	*x = AmountView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3788,7 +3967,7 @@ func (x *AmountView) String() string {
 func (*AmountView) ProtoMessage() {}
 
 func (x *AmountView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3801,7 +3980,7 @@ func (x *AmountView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmountView.ProtoReflect.Descriptor instead.
 func (*AmountView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AmountView) GetCores() int64 {
@@ -3838,7 +4017,7 @@ type UsedView struct {
 
 func (x *UsedView) Reset() {
 	*x = UsedView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +4029,7 @@ func (x *UsedView) String() string {
 func (*UsedView) ProtoMessage() {}
 
 func (x *UsedView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4042,7 @@ func (x *UsedView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedView.ProtoReflect.Descriptor instead.
 func (*UsedView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UsedView) GetCores() float64 {
@@ -3905,7 +4084,7 @@ type BatchView struct {
 
 func (x *BatchView) Reset() {
 	*x = BatchView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3917,7 +4096,7 @@ func (x *BatchView) String() string {
 func (*BatchView) ProtoMessage() {}
 
 func (x *BatchView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3930,7 +4109,7 @@ func (x *BatchView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchView.ProtoReflect.Descriptor instead.
 func (*BatchView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BatchView) GetFailed() int64 {
@@ -3986,7 +4165,7 @@ type ExecutorView struct {
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3998,7 +4177,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4011,7 +4190,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExecutorView) GetJob() string {
@@ -4195,7 +4374,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4207,7 +4386,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4220,7 +4399,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -4270,7 +4449,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4461,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4474,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4338,7 +4517,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4350,7 +4529,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4363,7 +4542,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4460,7 +4639,16 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\texit_code\x18\x05 \x01(\x12R\bexitCode\":\n" +
 	"\x0eKillJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\",\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"=\n" +
+	"\x0fKillJobsRequest\x12\x12\n" +
+	"\x04jobs\x18\x01 \x03(\tR\x04jobs\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"a\n" +
+	"\x10KillJobsResponse\x121\n" +
+	"\x05ended\x18\x01 \x03(\v2\x1b.hearth.cluster.v1.EndedJobR\x05ended\x12\x1a\n" +
+	"\bstopping\x18\x02 \x03(\tR\bstopping\"0\n" +
+	"\bEndedJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\",\n" +
 	"\x12KillDriversRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"^\n" +
 	"\x14KillExecutorsRequest\x12\x10\n" +
@@ -4514,14 +4702,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x03R\aversion\x12!\n" +
 	"\fhistory_full\x18\x05 \x01(\bR\vhistoryFull\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"m\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\x83\x01\n" +
 	"\n" +
 	"JobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\x12\x16\n" +
 	"\x06unique\x18\x03 \x01(\bR\x06unique\x12\x1f\n" +
 	"\vrecord_only\x18\x04 \x01(\bR\n" +
-	"recordOnly\"8\n" +
+	"recordOnly\x12\x14\n" +
+	"\x05brief\x18\x05 \x01(\bR\x05brief\"8\n" +
 	"\x0eWaitJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"\x8a\x01\n" +
@@ -4733,7 +4922,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe4\x10\n" +
 	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4786,7 +4975,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"elapsed_ms\x18U \x01(\x03R\telapsedMs\x12/\n" +
 	"\x04wait\x18V \x01(\v2\x1b.hearth.cluster.v1.WaitViewR\x04wait\x12+\n" +
-	"\x11elastic_executors\x18W \x01(\bR\x10elasticExecutors\x12\x1f\n" +
+	"\x11elastic_executors\x18W \x01(\bR\x10elasticExecutors\x12\x1a\n" +
+	"\brestarts\x18X \x01(\x03R\brestarts\x12\x1f\n" +
 	"\vdeploy_mode\x18d \x01(\tR\n" +
 	"deployMode\x12\"\n" +
 	"\rpeak_used_mib\x18n \x01(\x03R\vpeakUsedMib\x128\n" +
@@ -4903,11 +5093,12 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x10measured_core_ms\x18\b \x01(\x03R\x0emeasuredCoreMs\x123\n" +
 	"\x16measured_memory_mib_ms\x18\t \x01(\x03R\x13measuredMemoryMibMs\x121\n" +
 	"\x15max_rss_allocated_mib\x18\n" +
-	" \x01(\x03R\x12maxRssAllocatedMib2\xdf\x0f\n" +
+	" \x01(\x03R\x12maxRssAllocatedMib2\xb4\x10\n" +
 	"\aCluster\x12V\n" +
 	"\tSubmitJob\x12#.hearth.cluster.v1.SubmitJobRequest\x1a$.hearth.cluster.v1.SubmitJobResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
-	"\aKillJob\x12!.hearth.cluster.v1.KillJobRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
+	"\aKillJob\x12!.hearth.cluster.v1.KillJobRequest\x1a\x18.hearth.cluster.v1.Empty\x12S\n" +
+	"\bKillJobs\x12\".hearth.cluster.v1.KillJobsRequest\x1a#.hearth.cluster.v1.KillJobsResponse\x12N\n" +
 	"\vKillDrivers\x12%.hearth.cluster.v1.KillDriversRequest\x1a\x18.hearth.cluster.v1.Empty\x12R\n" +
 	"\rKillExecutors\x12'.hearth.cluster.v1.KillExecutorsRequest\x1a\x18.hearth.cluster.v1.Empty\x12L\n" +
 	"\n" +
@@ -4945,186 +5136,192 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),          // 0: hearth.cluster.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),         // 1: hearth.cluster.v1.SubmitJobResponse
 	(*FinishAppRequest)(nil),          // 2: hearth.cluster.v1.FinishAppRequest
 	(*KillJobRequest)(nil),            // 3: hearth.cluster.v1.KillJobRequest
-	(*KillDriversRequest)(nil),        // 4: hearth.cluster.v1.KillDriversRequest
-	(*KillExecutorsRequest)(nil),      // 5: hearth.cluster.v1.KillExecutorsRequest
-	(*SetTargetsRequest)(nil),         // 6: hearth.cluster.v1.SetTargetsRequest
-	(*Activity)(nil),                  // 7: hearth.cluster.v1.Activity
-	(*AwaitLeaderRequest)(nil),        // 8: hearth.cluster.v1.AwaitLeaderRequest
-	(*JobsRequest)(nil),               // 9: hearth.cluster.v1.JobsRequest
-	(*JobsResponse)(nil),              // 10: hearth.cluster.v1.JobsResponse
-	(*JobRequest)(nil),                // 11: hearth.cluster.v1.JobRequest
-	(*WaitJobRequest)(nil),            // 12: hearth.cluster.v1.WaitJobRequest
-	(*WorkersResponse)(nil),           // 13: hearth.cluster.v1.WorkersResponse
-	(*WorkerChoice)(nil),              // 14: hearth.cluster.v1.WorkerChoice
-	(*DrainWorkersRequest)(nil),       // 15: hearth.cluster.v1.DrainWorkersRequest
-	(*UndrainWorkersRequest)(nil),     // 16: hearth.cluster.v1.UndrainWorkersRequest
-	(*DrainResponse)(nil),             // 17: hearth.cluster.v1.DrainResponse
-	(*DrainView)(nil),                 // 18: hearth.cluster.v1.DrainView
-	(*SetSettingsRequest)(nil),        // 19: hearth.cluster.v1.SetSettingsRequest
-	(*RaftServersResponse)(nil),       // 20: hearth.cluster.v1.RaftServersResponse
-	(*TransferLeadershipRequest)(nil), // 21: hearth.cluster.v1.TransferLeadershipRequest
-	(*RemoveMasterRequest)(nil),       // 22: hearth.cluster.v1.RemoveMasterRequest
-	(*FinalizeUpgradeResponse)(nil),   // 23: hearth.cluster.v1.FinalizeUpgradeResponse
-	(*GossipMembersResponse)(nil),     // 24: hearth.cluster.v1.GossipMembersResponse
-	(*ChangeGossipKeysRequest)(nil),   // 25: hearth.cluster.v1.ChangeGossipKeysRequest
-	(*GossipKeysView)(nil),            // 26: hearth.cluster.v1.GossipKeysView
-	(*GossipKeyView)(nil),             // 27: hearth.cluster.v1.GossipKeyView
-	(*SettingsView)(nil),              // 28: hearth.cluster.v1.SettingsView
-	(*Identity)(nil),                  // 29: hearth.cluster.v1.Identity
-	(*Queue)(nil),                     // 30: hearth.cluster.v1.Queue
-	(*Group)(nil),                     // 31: hearth.cluster.v1.Group
-	(*Grant)(nil),                     // 32: hearth.cluster.v1.Grant
-	(*StalenessView)(nil),             // 33: hearth.cluster.v1.StalenessView
-	(*ClusterView)(nil),               // 34: hearth.cluster.v1.ClusterView
-	(*AlarmView)(nil),                 // 35: hearth.cluster.v1.AlarmView
-	(*MasterView)(nil),                // 36: hearth.cluster.v1.MasterView
-	(*WorkerView)(nil),                // 37: hearth.cluster.v1.WorkerView
-	(*JobView)(nil),                   // 38: hearth.cluster.v1.JobView
-	(*WaitView)(nil),                  // 39: hearth.cluster.v1.WaitView
-	(*DriverProcess)(nil),             // 40: hearth.cluster.v1.DriverProcess
-	(*AmountView)(nil),                // 41: hearth.cluster.v1.AmountView
-	(*UsedView)(nil),                  // 42: hearth.cluster.v1.UsedView
-	(*BatchView)(nil),                 // 43: hearth.cluster.v1.BatchView
-	(*ExecutorView)(nil),              // 44: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 45: hearth.cluster.v1.GossipMemberView
-	(*UserLimits)(nil),                // 46: hearth.cluster.v1.UserLimits
-	(*Footprint)(nil),                 // 47: hearth.cluster.v1.Footprint
-	nil,                               // 48: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 49: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 50: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 51: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	nil,                               // 52: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 53: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	nil,                               // 54: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 55: hearth.cluster.v1.JobView.EndedExecutorsEntry
-	nil,                               // 56: hearth.cluster.v1.DriverProcess.ResourcesEntry
-	nil,                               // 57: hearth.cluster.v1.AmountView.ResourcesEntry
-	nil,                               // 58: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*JobSpec)(nil),                   // 59: hearth.cluster.v1.JobSpec
-	(*DrainTerms)(nil),                // 60: hearth.cluster.v1.DrainTerms
-	(*JobSpecView)(nil),               // 61: hearth.cluster.v1.JobSpecView
-	(*Overhead)(nil),                  // 62: hearth.cluster.v1.Overhead
-	(*Profile)(nil),                   // 63: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 64: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 65: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 66: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 67: hearth.cluster.v1.LogChunk
+	(*KillJobsRequest)(nil),           // 4: hearth.cluster.v1.KillJobsRequest
+	(*KillJobsResponse)(nil),          // 5: hearth.cluster.v1.KillJobsResponse
+	(*EndedJob)(nil),                  // 6: hearth.cluster.v1.EndedJob
+	(*KillDriversRequest)(nil),        // 7: hearth.cluster.v1.KillDriversRequest
+	(*KillExecutorsRequest)(nil),      // 8: hearth.cluster.v1.KillExecutorsRequest
+	(*SetTargetsRequest)(nil),         // 9: hearth.cluster.v1.SetTargetsRequest
+	(*Activity)(nil),                  // 10: hearth.cluster.v1.Activity
+	(*AwaitLeaderRequest)(nil),        // 11: hearth.cluster.v1.AwaitLeaderRequest
+	(*JobsRequest)(nil),               // 12: hearth.cluster.v1.JobsRequest
+	(*JobsResponse)(nil),              // 13: hearth.cluster.v1.JobsResponse
+	(*JobRequest)(nil),                // 14: hearth.cluster.v1.JobRequest
+	(*WaitJobRequest)(nil),            // 15: hearth.cluster.v1.WaitJobRequest
+	(*WorkersResponse)(nil),           // 16: hearth.cluster.v1.WorkersResponse
+	(*WorkerChoice)(nil),              // 17: hearth.cluster.v1.WorkerChoice
+	(*DrainWorkersRequest)(nil),       // 18: hearth.cluster.v1.DrainWorkersRequest
+	(*UndrainWorkersRequest)(nil),     // 19: hearth.cluster.v1.UndrainWorkersRequest
+	(*DrainResponse)(nil),             // 20: hearth.cluster.v1.DrainResponse
+	(*DrainView)(nil),                 // 21: hearth.cluster.v1.DrainView
+	(*SetSettingsRequest)(nil),        // 22: hearth.cluster.v1.SetSettingsRequest
+	(*RaftServersResponse)(nil),       // 23: hearth.cluster.v1.RaftServersResponse
+	(*TransferLeadershipRequest)(nil), // 24: hearth.cluster.v1.TransferLeadershipRequest
+	(*RemoveMasterRequest)(nil),       // 25: hearth.cluster.v1.RemoveMasterRequest
+	(*FinalizeUpgradeResponse)(nil),   // 26: hearth.cluster.v1.FinalizeUpgradeResponse
+	(*GossipMembersResponse)(nil),     // 27: hearth.cluster.v1.GossipMembersResponse
+	(*ChangeGossipKeysRequest)(nil),   // 28: hearth.cluster.v1.ChangeGossipKeysRequest
+	(*GossipKeysView)(nil),            // 29: hearth.cluster.v1.GossipKeysView
+	(*GossipKeyView)(nil),             // 30: hearth.cluster.v1.GossipKeyView
+	(*SettingsView)(nil),              // 31: hearth.cluster.v1.SettingsView
+	(*Identity)(nil),                  // 32: hearth.cluster.v1.Identity
+	(*Queue)(nil),                     // 33: hearth.cluster.v1.Queue
+	(*Group)(nil),                     // 34: hearth.cluster.v1.Group
+	(*Grant)(nil),                     // 35: hearth.cluster.v1.Grant
+	(*StalenessView)(nil),             // 36: hearth.cluster.v1.StalenessView
+	(*ClusterView)(nil),               // 37: hearth.cluster.v1.ClusterView
+	(*AlarmView)(nil),                 // 38: hearth.cluster.v1.AlarmView
+	(*MasterView)(nil),                // 39: hearth.cluster.v1.MasterView
+	(*WorkerView)(nil),                // 40: hearth.cluster.v1.WorkerView
+	(*JobView)(nil),                   // 41: hearth.cluster.v1.JobView
+	(*WaitView)(nil),                  // 42: hearth.cluster.v1.WaitView
+	(*DriverProcess)(nil),             // 43: hearth.cluster.v1.DriverProcess
+	(*AmountView)(nil),                // 44: hearth.cluster.v1.AmountView
+	(*UsedView)(nil),                  // 45: hearth.cluster.v1.UsedView
+	(*BatchView)(nil),                 // 46: hearth.cluster.v1.BatchView
+	(*ExecutorView)(nil),              // 47: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 48: hearth.cluster.v1.GossipMemberView
+	(*UserLimits)(nil),                // 49: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 50: hearth.cluster.v1.Footprint
+	nil,                               // 51: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 52: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 53: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 54: hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	nil,                               // 55: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 56: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	nil,                               // 57: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 58: hearth.cluster.v1.JobView.EndedExecutorsEntry
+	nil,                               // 59: hearth.cluster.v1.DriverProcess.ResourcesEntry
+	nil,                               // 60: hearth.cluster.v1.AmountView.ResourcesEntry
+	nil,                               // 61: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*JobSpec)(nil),                   // 62: hearth.cluster.v1.JobSpec
+	(*DrainTerms)(nil),                // 63: hearth.cluster.v1.DrainTerms
+	(*JobSpecView)(nil),               // 64: hearth.cluster.v1.JobSpecView
+	(*Overhead)(nil),                  // 65: hearth.cluster.v1.Overhead
+	(*Profile)(nil),                   // 66: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 67: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 68: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 69: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 70: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	59, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
-	48, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	49, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	7,  // 3: hearth.cluster.v1.SetTargetsRequest.activities:type_name -> hearth.cluster.v1.Activity
-	33, // 4: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	38, // 5: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
-	33, // 6: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	37, // 7: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
-	14, // 8: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	60, // 9: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
-	14, // 10: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	50, // 11: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	36, // 12: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	45, // 13: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
-	27, // 14: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	30, // 15: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	46, // 16: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
-	31, // 17: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
-	51, // 18: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
-	29, // 19: hearth.cluster.v1.SettingsView.identities:type_name -> hearth.cluster.v1.Identity
-	32, // 20: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
-	32, // 21: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
-	33, // 22: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	36, // 23: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	37, // 24: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	38, // 25: hearth.cluster.v1.ClusterView.jobs:type_name -> hearth.cluster.v1.JobView
-	35, // 26: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	52, // 27: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	53, // 28: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
-	54, // 29: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	18, // 30: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	42, // 31: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
-	42, // 32: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
-	44, // 33: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	61, // 34: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
-	55, // 35: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
-	43, // 36: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
-	47, // 37: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
-	62, // 38: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
-	41, // 39: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
-	42, // 40: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
-	39, // 41: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
-	40, // 42: hearth.cluster.v1.JobView.driver:type_name -> hearth.cluster.v1.DriverProcess
-	44, // 43: hearth.cluster.v1.JobView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	62, // 44: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
-	56, // 45: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
-	57, // 46: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	58, // 47: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	42, // 48: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	63, // 49: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	64, // 50: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	64, // 51: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	64, // 52: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 53: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
-	2,  // 54: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 55: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
-	4,  // 56: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 57: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	6,  // 58: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	65, // 59: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	8,  // 60: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
-	65, // 61: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	9,  // 62: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
-	11, // 63: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
-	65, // 64: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	12, // 65: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
-	65, // 66: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	19, // 67: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	65, // 68: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	21, // 69: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	22, // 70: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	65, // 71: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	65, // 72: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	66, // 73: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	65, // 74: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	25, // 75: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	15, // 76: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	16, // 77: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	1,  // 78: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
-	65, // 79: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	65, // 80: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
-	65, // 81: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	65, // 82: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	65, // 83: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	33, // 84: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	33, // 85: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
-	34, // 86: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	10, // 87: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
-	38, // 88: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
-	13, // 89: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	38, // 90: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
-	28, // 91: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	65, // 92: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	20, // 93: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	65, // 94: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	65, // 95: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	23, // 96: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	24, // 97: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	67, // 98: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	26, // 99: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	26, // 100: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	17, // 101: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	17, // 102: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	78, // [78:103] is the sub-list for method output_type
-	53, // [53:78] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	62, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
+	6,  // 1: hearth.cluster.v1.KillJobsResponse.ended:type_name -> hearth.cluster.v1.EndedJob
+	51, // 2: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	52, // 3: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	10, // 4: hearth.cluster.v1.SetTargetsRequest.activities:type_name -> hearth.cluster.v1.Activity
+	36, // 5: hearth.cluster.v1.JobsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	41, // 6: hearth.cluster.v1.JobsResponse.jobs:type_name -> hearth.cluster.v1.JobView
+	36, // 7: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	40, // 8: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	17, // 9: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	63, // 10: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	17, // 11: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	53, // 12: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	39, // 13: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	48, // 14: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	30, // 15: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
+	33, // 16: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	49, // 17: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	34, // 18: hearth.cluster.v1.SettingsView.groups:type_name -> hearth.cluster.v1.Group
+	54, // 19: hearth.cluster.v1.SettingsView.spark_defaults:type_name -> hearth.cluster.v1.SettingsView.SparkDefaultsEntry
+	32, // 20: hearth.cluster.v1.SettingsView.identities:type_name -> hearth.cluster.v1.Identity
+	35, // 21: hearth.cluster.v1.Group.users:type_name -> hearth.cluster.v1.Grant
+	35, // 22: hearth.cluster.v1.Group.queues:type_name -> hearth.cluster.v1.Grant
+	36, // 23: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	39, // 24: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	40, // 25: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	41, // 26: hearth.cluster.v1.ClusterView.jobs:type_name -> hearth.cluster.v1.JobView
+	38, // 27: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	55, // 28: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	56, // 29: hearth.cluster.v1.WorkerView.resources_allocated:type_name -> hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry
+	57, // 30: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	21, // 31: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	45, // 32: hearth.cluster.v1.WorkerView.used:type_name -> hearth.cluster.v1.UsedView
+	45, // 33: hearth.cluster.v1.WorkerView.host_used:type_name -> hearth.cluster.v1.UsedView
+	47, // 34: hearth.cluster.v1.JobView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	64, // 35: hearth.cluster.v1.JobView.spec:type_name -> hearth.cluster.v1.JobSpecView
+	58, // 36: hearth.cluster.v1.JobView.ended_executors:type_name -> hearth.cluster.v1.JobView.EndedExecutorsEntry
+	46, // 37: hearth.cluster.v1.JobView.batch:type_name -> hearth.cluster.v1.BatchView
+	50, // 38: hearth.cluster.v1.JobView.footprint:type_name -> hearth.cluster.v1.Footprint
+	65, // 39: hearth.cluster.v1.JobView.overhead:type_name -> hearth.cluster.v1.Overhead
+	44, // 40: hearth.cluster.v1.JobView.allocated:type_name -> hearth.cluster.v1.AmountView
+	45, // 41: hearth.cluster.v1.JobView.used:type_name -> hearth.cluster.v1.UsedView
+	42, // 42: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
+	43, // 43: hearth.cluster.v1.JobView.driver:type_name -> hearth.cluster.v1.DriverProcess
+	47, // 44: hearth.cluster.v1.JobView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	65, // 45: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
+	59, // 46: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
+	60, // 47: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	61, // 48: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	45, // 49: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	66, // 50: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	67, // 51: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	67, // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	67, // 53: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 54: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
+	2,  // 55: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 56: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
+	4,  // 57: hearth.cluster.v1.Cluster.KillJobs:input_type -> hearth.cluster.v1.KillJobsRequest
+	7,  // 58: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	8,  // 59: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	9,  // 60: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	68, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	11, // 62: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	68, // 63: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	12, // 64: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
+	14, // 65: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
+	68, // 66: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	15, // 67: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
+	68, // 68: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	22, // 69: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	68, // 70: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	24, // 71: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	25, // 72: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	68, // 73: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	68, // 74: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	69, // 75: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	68, // 76: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	28, // 77: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	18, // 78: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	19, // 79: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	1,  // 80: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
+	68, // 81: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	68, // 82: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
+	5,  // 83: hearth.cluster.v1.Cluster.KillJobs:output_type -> hearth.cluster.v1.KillJobsResponse
+	68, // 84: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	68, // 85: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	68, // 86: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	36, // 87: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	36, // 88: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	37, // 89: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	13, // 90: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
+	41, // 91: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
+	16, // 92: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	41, // 93: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
+	31, // 94: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	68, // 95: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	23, // 96: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	68, // 97: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	68, // 98: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	26, // 99: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	27, // 100: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	70, // 101: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	29, // 102: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	29, // 103: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	20, // 104: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	20, // 105: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	80, // [80:106] is the sub-list for method output_type
+	54, // [54:80] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -5133,14 +5330,14 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{}
+	file_cluster_v1_cluster_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	Cluster_SubmitJob_FullMethodName          = "/hearth.cluster.v1.Cluster/SubmitJob"
 	Cluster_FinishApp_FullMethodName          = "/hearth.cluster.v1.Cluster/FinishApp"
 	Cluster_KillJob_FullMethodName            = "/hearth.cluster.v1.Cluster/KillJob"
+	Cluster_KillJobs_FullMethodName           = "/hearth.cluster.v1.Cluster/KillJobs"
 	Cluster_KillDrivers_FullMethodName        = "/hearth.cluster.v1.Cluster/KillDrivers"
 	Cluster_KillExecutors_FullMethodName      = "/hearth.cluster.v1.Cluster/KillExecutors"
 	Cluster_SetTargets_FullMethodName         = "/hearth.cluster.v1.Cluster/SetTargets"
@@ -56,6 +57,8 @@ type ClusterClient interface {
 	SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
 	FinishApp(ctx context.Context, in *FinishAppRequest, opts ...grpc.CallOption) (*Empty, error)
 	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*Empty, error)
+	// Kills jobs atomically, so that none of them starts on the cores of another.
+	KillJobs(ctx context.Context, in *KillJobsRequest, opts ...grpc.CallOption) (*KillJobsResponse, error)
 	KillDrivers(ctx context.Context, in *KillDriversRequest, opts ...grpc.CallOption) (*Empty, error)
 	KillExecutors(ctx context.Context, in *KillExecutorsRequest, opts ...grpc.CallOption) (*Empty, error)
 	SetTargets(ctx context.Context, in *SetTargetsRequest, opts ...grpc.CallOption) (*Empty, error)
@@ -115,6 +118,16 @@ func (c *clusterClient) KillJob(ctx context.Context, in *KillJobRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Empty)
 	err := c.cc.Invoke(ctx, Cluster_KillJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) KillJobs(ctx context.Context, in *KillJobsRequest, opts ...grpc.CallOption) (*KillJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(KillJobsResponse)
+	err := c.cc.Invoke(ctx, Cluster_KillJobs_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -357,6 +370,8 @@ type ClusterServer interface {
 	SubmitJob(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
 	FinishApp(context.Context, *FinishAppRequest) (*Empty, error)
 	KillJob(context.Context, *KillJobRequest) (*Empty, error)
+	// Kills jobs atomically, so that none of them starts on the cores of another.
+	KillJobs(context.Context, *KillJobsRequest) (*KillJobsResponse, error)
 	KillDrivers(context.Context, *KillDriversRequest) (*Empty, error)
 	KillExecutors(context.Context, *KillExecutorsRequest) (*Empty, error)
 	SetTargets(context.Context, *SetTargetsRequest) (*Empty, error)
@@ -400,6 +415,9 @@ func (UnimplementedClusterServer) FinishApp(context.Context, *FinishAppRequest) 
 }
 func (UnimplementedClusterServer) KillJob(context.Context, *KillJobRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
+}
+func (UnimplementedClusterServer) KillJobs(context.Context, *KillJobsRequest) (*KillJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method KillJobs not implemented")
 }
 func (UnimplementedClusterServer) KillDrivers(context.Context, *KillDriversRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillDrivers not implemented")
@@ -538,6 +556,24 @@ func _Cluster_KillJob_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).KillJob(ctx, req.(*KillJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_KillJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KillJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).KillJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_KillJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).KillJobs(ctx, req.(*KillJobsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -949,6 +985,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "KillJob",
 			Handler:    _Cluster_KillJob_Handler,
+		},
+		{
+			MethodName: "KillJobs",
+			Handler:    _Cluster_KillJobs_Handler,
 		},
 		{
 			MethodName: "KillDrivers",

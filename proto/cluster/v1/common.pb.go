@@ -1088,6 +1088,8 @@ type JobSpec struct {
 	Named bool `protobuf:"varint,25,opt,name=named,proto3" json:"named,omitempty"`
 	// Only ReadSubmission sets it. A master ignores it in a request.
 	PythonLock string `protobuf:"bytes,26,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`
+	// A process that may have started is not replaced. It needs feature level 2.
+	AtMostOnce bool `protobuf:"varint,27,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
 	// For kind driver.
 	Supervise       bool              `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
 	SparkSubmit     bool              `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
@@ -1259,6 +1261,13 @@ func (x *JobSpec) GetPythonLock() string {
 		return x.PythonLock
 	}
 	return ""
+}
+
+func (x *JobSpec) GetAtMostOnce() bool {
+	if x != nil {
+		return x.AtMostOnce
+	}
+	return false
 }
 
 func (x *JobSpec) GetSupervise() bool {
@@ -2068,7 +2077,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
-	"\b_retries\"\xc2\b\n" +
+	"\b_retries\"\xe4\b\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -2091,7 +2100,9 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\aretries\x18\x18 \x01(\x03R\aretries\x12\x14\n" +
 	"\x05named\x18\x19 \x01(\bR\x05named\x12\x1f\n" +
 	"\vpython_lock\x18\x1a \x01(\tR\n" +
-	"pythonLock\x12\x1c\n" +
+	"pythonLock\x12 \n" +
+	"\fat_most_once\x18\x1b \x01(\bR\n" +
+	"atMostOnce\x12\x1c\n" +
 	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
 	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12E\n" +
 	"\x10executor_profile\x18* \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x0fexecutorProfile\x12Z\n" +

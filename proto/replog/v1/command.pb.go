@@ -151,6 +151,7 @@ type Command struct {
 	//	*Command_RunSchedule
 	//	*Command_Rerun
 	//	*Command_CheckNamedJob
+	//	*Command_KillJobs
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -614,6 +615,15 @@ func (x *Command) GetCheckNamedJob() *CheckNamedJob {
 	return nil
 }
 
+func (x *Command) GetKillJobs() *KillJobs {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_KillJobs); ok {
+			return x.KillJobs
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -774,6 +784,10 @@ type Command_CheckNamedJob struct {
 	CheckNamedJob *CheckNamedJob `protobuf:"bytes,94,opt,name=check_named_job,json=checkNamedJob,proto3,oneof"`
 }
 
+type Command_KillJobs struct {
+	KillJobs *KillJobs `protobuf:"bytes,96,opt,name=kill_jobs,json=killJobs,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterMaster) isCommand_Kind() {}
@@ -851,6 +865,8 @@ func (*Command_RunSchedule) isCommand_Kind() {}
 func (*Command_Rerun) isCommand_Kind() {}
 
 func (*Command_CheckNamedJob) isCommand_Kind() {}
+
+func (*Command_KillJobs) isCommand_Kind() {}
 
 // Sets the cluster identity and initial settings. Applied once.
 type InitCluster struct {
@@ -1925,6 +1941,59 @@ func (x *KillJob) GetReason() string {
 	return ""
 }
 
+// Atomically kills those of the jobs that are active. Needs feature level 2.
+type KillJobs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          []string               `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillJobs) Reset() {
+	*x = KillJobs{}
+	mi := &file_replog_v1_command_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillJobs) ProtoMessage() {}
+
+func (x *KillJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillJobs.ProtoReflect.Descriptor instead.
+func (*KillJobs) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *KillJobs) GetJobs() []string {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *KillJobs) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Records why the leader has quarantined an active application. An empty reason clears it.
 type NoteApp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1936,7 +2005,7 @@ type NoteApp struct {
 
 func (x *NoteApp) Reset() {
 	*x = NoteApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[19]
+	mi := &file_replog_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2017,7 @@ func (x *NoteApp) String() string {
 func (*NoteApp) ProtoMessage() {}
 
 func (x *NoteApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[19]
+	mi := &file_replog_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2030,7 @@ func (x *NoteApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteApp.ProtoReflect.Descriptor instead.
 func (*NoteApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NoteApp) GetApp() string {
@@ -1990,7 +2059,7 @@ type SetSecret struct {
 
 func (x *SetSecret) Reset() {
 	*x = SetSecret{}
-	mi := &file_replog_v1_command_proto_msgTypes[20]
+	mi := &file_replog_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2071,7 @@ func (x *SetSecret) String() string {
 func (*SetSecret) ProtoMessage() {}
 
 func (x *SetSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[20]
+	mi := &file_replog_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2084,7 @@ func (x *SetSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSecret.ProtoReflect.Descriptor instead.
 func (*SetSecret) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetSecret) GetSecret() *StoredSecret {
@@ -2044,7 +2113,7 @@ type DeleteSecrets struct {
 
 func (x *DeleteSecrets) Reset() {
 	*x = DeleteSecrets{}
-	mi := &file_replog_v1_command_proto_msgTypes[21]
+	mi := &file_replog_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2125,7 @@ func (x *DeleteSecrets) String() string {
 func (*DeleteSecrets) ProtoMessage() {}
 
 func (x *DeleteSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[21]
+	mi := &file_replog_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2138,7 @@ func (x *DeleteSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecrets.ProtoReflect.Descriptor instead.
 func (*DeleteSecrets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteSecrets) GetOwner() string {
@@ -2103,7 +2172,7 @@ type RemoveUser struct {
 
 func (x *RemoveUser) Reset() {
 	*x = RemoveUser{}
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2184,7 @@ func (x *RemoveUser) String() string {
 func (*RemoveUser) ProtoMessage() {}
 
 func (x *RemoveUser) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2197,7 @@ func (x *RemoveUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUser.ProtoReflect.Descriptor instead.
 func (*RemoveUser) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveUser) GetName() string {
@@ -2155,7 +2224,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2236,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2249,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateToken) GetName() string {
@@ -2246,7 +2315,7 @@ type SignIn struct {
 
 func (x *SignIn) Reset() {
 	*x = SignIn{}
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2327,7 @@ func (x *SignIn) String() string {
 func (*SignIn) ProtoMessage() {}
 
 func (x *SignIn) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2340,7 @@ func (x *SignIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignIn.ProtoReflect.Descriptor instead.
 func (*SignIn) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SignIn) GetIssuer() string {
@@ -2363,7 +2432,7 @@ type LinkUser struct {
 
 func (x *LinkUser) Reset() {
 	*x = LinkUser{}
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2444,7 @@ func (x *LinkUser) String() string {
 func (*LinkUser) ProtoMessage() {}
 
 func (x *LinkUser) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2457,7 @@ func (x *LinkUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkUser.ProtoReflect.Descriptor instead.
 func (*LinkUser) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LinkUser) GetName() string {
@@ -2421,7 +2490,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2502,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2515,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -2467,7 +2536,7 @@ type RecordAudit struct {
 
 func (x *RecordAudit) Reset() {
 	*x = RecordAudit{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2548,7 @@ func (x *RecordAudit) String() string {
 func (*RecordAudit) ProtoMessage() {}
 
 func (x *RecordAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2561,7 @@ func (x *RecordAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAudit.ProtoReflect.Descriptor instead.
 func (*RecordAudit) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RecordAudit) GetLines() []*AuditLine {
@@ -2524,7 +2593,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2605,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2618,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetTargets) GetApp() string {
@@ -2641,7 +2710,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2722,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2735,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Activity) GetExecutor() int32 {
@@ -2700,7 +2769,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2781,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2794,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -2752,7 +2821,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2833,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2846,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Placement) GetJob() string {
@@ -2853,7 +2922,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2934,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2947,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Preempt) GetClaims() []*Claim {
@@ -2908,7 +2977,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +2989,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3002,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Claim) GetClaimant() string {
@@ -3010,7 +3079,7 @@ type Victim struct {
 
 func (x *Victim) Reset() {
 	*x = Victim{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3091,7 @@ func (x *Victim) String() string {
 func (*Victim) ProtoMessage() {}
 
 func (x *Victim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3104,7 @@ func (x *Victim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Victim.ProtoReflect.Descriptor instead.
 func (*Victim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Victim) GetRef() *ExecutorName {
@@ -3072,7 +3141,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3153,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3166,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *KillExecutors) GetJob() string {
@@ -3152,7 +3221,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3233,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3246,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExecutorReport) GetJob() string {
@@ -3302,7 +3371,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3383,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3396,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -3383,7 +3452,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3464,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3477,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -3435,7 +3504,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3516,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3529,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -3482,7 +3551,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3494,7 +3563,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3507,7 +3576,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Expiry) GetJob() string {
@@ -3549,7 +3618,7 @@ type ExpireJobs struct {
 
 func (x *ExpireJobs) Reset() {
 	*x = ExpireJobs{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3630,7 @@ func (x *ExpireJobs) String() string {
 func (*ExpireJobs) ProtoMessage() {}
 
 func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3643,7 @@ func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireJobs.ProtoReflect.Descriptor instead.
 func (*ExpireJobs) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExpireJobs) GetJobs() []string {
@@ -3599,7 +3668,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3680,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3693,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Result) GetRejection() string {
@@ -3672,7 +3741,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3684,7 +3753,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3697,7 +3766,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -3729,7 +3798,7 @@ type StartUserServer struct {
 
 func (x *StartUserServer) Reset() {
 	*x = StartUserServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3810,7 @@ func (x *StartUserServer) String() string {
 func (*StartUserServer) ProtoMessage() {}
 
 func (x *StartUserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3823,7 @@ func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
 func (*StartUserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StartUserServer) GetSpec() *JobSpec {
@@ -3809,7 +3878,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3821,7 +3890,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3834,7 +3903,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3857,7 +3926,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +3938,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +3951,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetSchedule) GetSubmission() *JobSpec {
@@ -3925,7 +3994,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3937,7 +4006,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3950,7 +4019,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -3992,7 +4061,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4004,7 +4073,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4017,7 +4086,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -4084,7 +4153,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4165,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4178,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -4153,7 +4222,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4234,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4247,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Rerun) GetId() string {
@@ -4215,7 +4284,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4296,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4309,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4273,7 +4342,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\x12\x14\n" +
 	"\x05early\x18\x02 \x01(\bR\x05early\x12\x1d\n" +
 	"\n" +
-	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\x94\x17\n" +
+	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\xcf\x17\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -4334,7 +4403,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x0fchange_schedule\x18[ \x01(\v2 .hearth.replog.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12B\n" +
 	"\frun_schedule\x18\\ \x01(\v2\x1d.hearth.replog.v1.RunScheduleH\x00R\vrunSchedule\x12/\n" +
 	"\x05rerun\x18] \x01(\v2\x17.hearth.replog.v1.RerunH\x00R\x05rerun\x12I\n" +
-	"\x0fcheck_named_job\x18^ \x01(\v2\x1f.hearth.replog.v1.CheckNamedJobH\x00R\rcheckNamedJobB\x06\n" +
+	"\x0fcheck_named_job\x18^ \x01(\v2\x1f.hearth.replog.v1.CheckNamedJobH\x00R\rcheckNamedJob\x129\n" +
+	"\tkill_jobs\x18` \x01(\v2\x1a.hearth.replog.v1.KillJobsH\x00R\bkillJobsB\x06\n" +
 	"\x04kind\"\xa1\x01\n" +
 	"\vInitCluster\x12;\n" +
 	"\acluster\x18\x01 \x01(\v2!.hearth.replog.v1.ClusterIdentityR\acluster\x126\n" +
@@ -4412,6 +4482,9 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\texit_code\x18\x05 \x01(\x05R\bexitCode\"3\n" +
 	"\aKillJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"6\n" +
+	"\bKillJobs\x12\x12\n" +
+	"\x04jobs\x18\x01 \x03(\tR\x04jobs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"3\n" +
 	"\aNoteApp\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
@@ -4626,7 +4699,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -4647,54 +4720,55 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*SubmitJob)(nil),         // 16: hearth.replog.v1.SubmitJob
 	(*FinishApp)(nil),         // 17: hearth.replog.v1.FinishApp
 	(*KillJob)(nil),           // 18: hearth.replog.v1.KillJob
-	(*NoteApp)(nil),           // 19: hearth.replog.v1.NoteApp
-	(*SetSecret)(nil),         // 20: hearth.replog.v1.SetSecret
-	(*DeleteSecrets)(nil),     // 21: hearth.replog.v1.DeleteSecrets
-	(*RemoveUser)(nil),        // 22: hearth.replog.v1.RemoveUser
-	(*CreateToken)(nil),       // 23: hearth.replog.v1.CreateToken
-	(*SignIn)(nil),            // 24: hearth.replog.v1.SignIn
-	(*LinkUser)(nil),          // 25: hearth.replog.v1.LinkUser
-	(*RevokeToken)(nil),       // 26: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),       // 27: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),        // 28: hearth.replog.v1.SetTargets
-	(*Activity)(nil),          // 29: hearth.replog.v1.Activity
-	(*PlaceExecutors)(nil),    // 30: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),         // 31: hearth.replog.v1.Placement
-	(*Preempt)(nil),           // 32: hearth.replog.v1.Preempt
-	(*Claim)(nil),             // 33: hearth.replog.v1.Claim
-	(*Victim)(nil),            // 34: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),     // 35: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 36: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 37: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 38: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 39: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 40: hearth.replog.v1.Expiry
-	(*ExpireJobs)(nil),        // 41: hearth.replog.v1.ExpireJobs
-	(*Result)(nil),            // 42: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 43: hearth.replog.v1.PlacementResult
-	(*StartUserServer)(nil),   // 44: hearth.replog.v1.StartUserServer
-	(*KillDrivers)(nil),       // 45: hearth.replog.v1.KillDrivers
-	(*SetSchedule)(nil),       // 46: hearth.replog.v1.SetSchedule
-	(*ChangeSchedule)(nil),    // 47: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),       // 48: hearth.replog.v1.RunSchedule
-	(*Advance)(nil),           // 49: hearth.replog.v1.Advance
-	(*Rerun)(nil),             // 50: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),     // 51: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),   // 52: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 53: hearth.replog.v1.Settings
-	(*Master)(nil),            // 54: hearth.replog.v1.Master
-	(*Offer)(nil),             // 55: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 56: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),           // 57: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),      // 58: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 59: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 60: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 61: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 62: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 63: hearth.replog.v1.Hold
-	(*Label)(nil),             // 64: hearth.replog.v1.Label
-	(*JobKey)(nil),            // 65: hearth.replog.v1.JobKey
-	(*Run)(nil),               // 66: hearth.replog.v1.Run
+	(*KillJobs)(nil),          // 19: hearth.replog.v1.KillJobs
+	(*NoteApp)(nil),           // 20: hearth.replog.v1.NoteApp
+	(*SetSecret)(nil),         // 21: hearth.replog.v1.SetSecret
+	(*DeleteSecrets)(nil),     // 22: hearth.replog.v1.DeleteSecrets
+	(*RemoveUser)(nil),        // 23: hearth.replog.v1.RemoveUser
+	(*CreateToken)(nil),       // 24: hearth.replog.v1.CreateToken
+	(*SignIn)(nil),            // 25: hearth.replog.v1.SignIn
+	(*LinkUser)(nil),          // 26: hearth.replog.v1.LinkUser
+	(*RevokeToken)(nil),       // 27: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),       // 28: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),        // 29: hearth.replog.v1.SetTargets
+	(*Activity)(nil),          // 30: hearth.replog.v1.Activity
+	(*PlaceExecutors)(nil),    // 31: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),         // 32: hearth.replog.v1.Placement
+	(*Preempt)(nil),           // 33: hearth.replog.v1.Preempt
+	(*Claim)(nil),             // 34: hearth.replog.v1.Claim
+	(*Victim)(nil),            // 35: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),     // 36: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),    // 37: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),   // 38: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),  // 39: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),   // 40: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),            // 41: hearth.replog.v1.Expiry
+	(*ExpireJobs)(nil),        // 42: hearth.replog.v1.ExpireJobs
+	(*Result)(nil),            // 43: hearth.replog.v1.Result
+	(*PlacementResult)(nil),   // 44: hearth.replog.v1.PlacementResult
+	(*StartUserServer)(nil),   // 45: hearth.replog.v1.StartUserServer
+	(*KillDrivers)(nil),       // 46: hearth.replog.v1.KillDrivers
+	(*SetSchedule)(nil),       // 47: hearth.replog.v1.SetSchedule
+	(*ChangeSchedule)(nil),    // 48: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),       // 49: hearth.replog.v1.RunSchedule
+	(*Advance)(nil),           // 50: hearth.replog.v1.Advance
+	(*Rerun)(nil),             // 51: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),     // 52: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),   // 53: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 54: hearth.replog.v1.Settings
+	(*Master)(nil),            // 55: hearth.replog.v1.Master
+	(*Offer)(nil),             // 56: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 57: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),           // 58: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),      // 59: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 60: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 61: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 62: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 63: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 64: hearth.replog.v1.Hold
+	(*Label)(nil),             // 65: hearth.replog.v1.Label
+	(*JobKey)(nil),            // 66: hearth.replog.v1.JobKey
+	(*Run)(nil),               // 67: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4710,73 +4784,74 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	16, // 10: hearth.replog.v1.Command.submit_job:type_name -> hearth.replog.v1.SubmitJob
 	17, // 11: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
 	18, // 12: hearth.replog.v1.Command.kill_job:type_name -> hearth.replog.v1.KillJob
-	28, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
-	19, // 14: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
-	23, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
-	26, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
-	27, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
-	22, // 18: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
-	24, // 19: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
-	25, // 20: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
-	30, // 21: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	35, // 22: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	37, // 23: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	38, // 24: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	39, // 25: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	41, // 26: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
-	32, // 27: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	45, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	44, // 29: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
+	29, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
+	20, // 14: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
+	24, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
+	27, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
+	28, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
+	23, // 18: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
+	25, // 19: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
+	26, // 20: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
+	31, // 21: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	36, // 22: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	38, // 23: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	39, // 24: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	40, // 25: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	42, // 26: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
+	33, // 27: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	46, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	45, // 29: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
 	12, // 30: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
 	13, // 31: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
 	14, // 32: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	20, // 33: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
-	21, // 34: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	46, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	47, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	48, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	50, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	51, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
-	52, // 40: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	53, // 41: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	54, // 42: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 43: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	55, // 44: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	36, // 45: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	56, // 46: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	15, // 47: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	57, // 48: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	58, // 49: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	59, // 50: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	60, // 51: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	61, // 52: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	29, // 53: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
-	31, // 54: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	62, // 55: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	33, // 56: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	63, // 57: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	34, // 58: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 59: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	36, // 60: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	40, // 61: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	43, // 62: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	57, // 63: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	64, // 64: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	57, // 65: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	49, // 66: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	65, // 67: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	49, // 68: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	65, // 69: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	57, // 70: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	49, // 71: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	66, // 72: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	57, // 73: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	65, // 74: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	21, // 33: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
+	22, // 34: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
+	47, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	48, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	49, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	51, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	52, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	19, // 40: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
+	53, // 41: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	54, // 42: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	55, // 43: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 44: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	56, // 45: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	37, // 46: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	57, // 47: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	15, // 48: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	58, // 49: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	59, // 50: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	60, // 51: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	61, // 52: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	62, // 53: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	30, // 54: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
+	32, // 55: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	63, // 56: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	34, // 57: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	64, // 58: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	35, // 59: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	15, // 60: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	37, // 61: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	41, // 62: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	44, // 63: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	58, // 64: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	65, // 65: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	58, // 66: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	50, // 67: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	66, // 68: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	50, // 69: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	66, // 70: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	58, // 71: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	50, // 72: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	67, // 73: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	58, // 74: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	66, // 75: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4825,6 +4900,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_RunSchedule)(nil),
 		(*Command_Rerun)(nil),
 		(*Command_CheckNamedJob)(nil),
+		(*Command_KillJobs)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4832,7 +4908,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

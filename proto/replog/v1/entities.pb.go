@@ -2012,9 +2012,10 @@ type JobSpec struct {
 	// The cluster-mode driver attempt that registered the application. Empty in client mode.
 	Driver        string     `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int32      `protobuf:"varint,31,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
-	Spark         *SparkSpec `protobuf:"bytes,32,opt,name=spark,proto3" json:"spark,omitempty"`                             // absent unless kind is spark
-	PythonLock    string     `protobuf:"bytes,33,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"` // only in a submission that runs again
-	Named         bool       `protobuf:"varint,34,opt,name=named,proto3" json:"named,omitempty"`                            // the user has chosen the name
+	Spark         *SparkSpec `protobuf:"bytes,32,opt,name=spark,proto3" json:"spark,omitempty"`                                // absent unless kind is spark
+	PythonLock    string     `protobuf:"bytes,33,opt,name=python_lock,json=pythonLock,proto3" json:"python_lock,omitempty"`    // only in a submission that runs again
+	Named         bool       `protobuf:"varint,34,opt,name=named,proto3" json:"named,omitempty"`                               // the user has chosen the name
+	AtMostOnce    bool       `protobuf:"varint,60,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"` // needs feature level 2
 	// For kind driver.
 	Supervise       bool         `protobuf:"varint,40,opt,name=supervise,proto3" json:"supervise,omitempty"`
 	SparkSubmit     bool         `protobuf:"varint,41,opt,name=spark_submit,json=sparkSubmit,proto3" json:"spark_submit,omitempty"`
@@ -2184,6 +2185,13 @@ func (x *JobSpec) GetPythonLock() string {
 func (x *JobSpec) GetNamed() bool {
 	if x != nil {
 		return x.Named
+	}
+	return false
+}
+
+func (x *JobSpec) GetAtMostOnce() bool {
+	if x != nil {
+		return x.AtMostOnce
 	}
 	return false
 }
@@ -2767,6 +2775,7 @@ type Job struct {
 	RaisedTick    int64 `protobuf:"varint,89,opt,name=raised_tick,json=raisedTick,proto3" json:"raised_tick,omitempty"`
 	InBarrier     bool  `protobuf:"varint,90,opt,name=in_barrier,json=inBarrier,proto3" json:"in_barrier,omitempty"`
 	AwaitsBarrier bool  `protobuf:"varint,91,opt,name=awaits_barrier,json=awaitsBarrier,proto3" json:"awaits_barrier,omitempty"`
+	Restarts      int32 `protobuf:"varint,100,opt,name=restarts,proto3" json:"restarts,omitempty"` // counted from feature level 2 on
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
@@ -3083,6 +3092,13 @@ func (x *Job) GetAwaitsBarrier() bool {
 		return x.AwaitsBarrier
 	}
 	return false
+}
+
+func (x *Job) GetRestarts() int32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
 }
 
 func (x *Job) GetContextStopped() bool {
@@ -3999,6 +4015,7 @@ type HistoryRecord struct {
 	SubmissionDigest []byte                 `protobuf:"bytes,38,opt,name=submission_digest,json=submissionDigest,proto3" json:"submission_digest,omitempty"`
 	ScheduledTime    string                 `protobuf:"bytes,39,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	Errored          bool                   `protobuf:"varint,40,opt,name=errored,proto3" json:"errored,omitempty"`
+	Restarts         int32                  `protobuf:"varint,60,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	SubmittedTick    int64                  `protobuf:"varint,41,opt,name=submitted_tick,json=submittedTick,proto3" json:"submitted_tick,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -4263,6 +4280,13 @@ func (x *HistoryRecord) GetErrored() bool {
 		return x.Errored
 	}
 	return false
+}
+
+func (x *HistoryRecord) GetRestarts() int32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
 }
 
 func (x *HistoryRecord) GetSubmittedTick() int64 {
@@ -6625,7 +6649,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
-	"\aconnect\x18\x03 \x01(\bR\aconnect\"\x97\a\n" +
+	"\aconnect\x18\x03 \x01(\bR\aconnect\"\xb9\a\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -6648,7 +6672,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\x12\x1f\n" +
 	"\vpython_lock\x18! \x01(\tR\n" +
 	"pythonLock\x12\x14\n" +
-	"\x05named\x18\" \x01(\bR\x05named\x12\x1c\n" +
+	"\x05named\x18\" \x01(\bR\x05named\x12 \n" +
+	"\fat_most_once\x18< \x01(\bR\n" +
+	"atMostOnce\x12\x1c\n" +
 	"\tsupervise\x18( \x01(\bR\tsupervise\x12!\n" +
 	"\fspark_submit\x18) \x01(\bR\vsparkSubmit\x12D\n" +
 	"\x10executor_profile\x18* \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
@@ -6700,7 +6726,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf2\x10\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\x8e\x11\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -6745,7 +6771,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"raisedTick\x12\x1d\n" +
 	"\n" +
 	"in_barrier\x18Z \x01(\bR\tinBarrier\x12%\n" +
-	"\x0eawaits_barrier\x18[ \x01(\bR\rawaitsBarrier\x12'\n" +
+	"\x0eawaits_barrier\x18[ \x01(\bR\rawaitsBarrier\x12\x1a\n" +
+	"\brestarts\x18d \x01(\x05R\brestarts\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
@@ -6856,7 +6883,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xe4\b\n" +
+	"executable\"\x80\t\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -6896,7 +6923,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"submission\x12+\n" +
 	"\x11submission_digest\x18& \x01(\fR\x10submissionDigest\x12%\n" +
 	"\x0escheduled_time\x18' \x01(\tR\rscheduledTime\x12\x18\n" +
-	"\aerrored\x18( \x01(\bR\aerrored\x12%\n" +
+	"\aerrored\x18( \x01(\bR\aerrored\x12\x1a\n" +
+	"\brestarts\x18< \x01(\x05R\brestarts\x12%\n" +
 	"\x0esubmitted_tick\x18) \x01(\x03R\rsubmittedTick\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +

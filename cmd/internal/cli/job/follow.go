@@ -212,8 +212,13 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		defer close(x.printed)
 		if previous != nil {
 			<-previous.printed
+			if ctx.Err() != nil { // previous.final may not be set
+				return ctx.Err()
+			}
 			if p.gang && e.JobIndex == 0 {
 				f.out.noticef("the gang has restarted")
+			} else if p.job && !p.gang && wasInterrupted(previous.final) {
+				f.out.noticef("running the command again from its start, as %s; --retries 0 prevents that", refOf(e))
 			}
 		}
 		acquire := func(pool chan struct{}, where string) {
@@ -249,6 +254,11 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		}
 		return nil
 	})
+}
+
+// wasInterrupted reports whether something other than its own program has ended a process that had started.
+func wasInterrupted(e api.ExecutorView) bool {
+	return e.PID != 0 && slices.Contains([]model.Cause{model.CauseInfra, model.CauseKill, model.CausePreempted}, e.Cause)
 }
 
 // copy follows an executor's streams concurrently. If the executor is lost, it stops after

@@ -183,6 +183,9 @@ func printOutcome(w io.Writer, v api.JobView) {
 		fieldf(w, "failed", "%d of %d: index %s",
 			b.Failed, v.Completions, model.FormatIndexes(b.FailedIndexes, b.Failed))
 	}
+	if v.Restarts > 0 {
+		field(w, "restarts", v.DescribeRestarts())
+	}
 	if v.Rerunnable && v.State == model.JobFailed {
 		fieldf(w, "run again", "hearth rerun %s", v.ID)
 	}

@@ -41,10 +41,11 @@ DRIVER/N and NAME/N are attempts, which cannot be killed on their own. A batch j
 or service that a driver has submitted is a job of its own.
 
 Nothing is killed unless all jobs are found. A prefix must contain at least one
-digit. If one has already terminated, the others are still killed.
+digit. If one has already terminated, the others are still killed. The jobs are
+killed in one step, so none of them starts on the cores that another one frees.
 
 With --user, list all jobs of that user, including their Spark Connect server, and
-kill them after a confirmation.`,
+kill them after a confirmation. The output names those that have ended meanwhile.`,
 		Example: "  hearth kill etl.py\n" +
 			"  hearth kill --wait clicks\n" +
 			"  hearth kill app-20261130061500-0003/2\n" +
@@ -91,22 +92,49 @@ type killer struct {
 // hintWait follows the list of what is stopping.
 const hintWait = "; hearth kill --wait waits for the exit"
 
+// manyIDs is the number of arguments from which a list of the active jobs is cheaper than a lookup of each.
+const manyIDs = 20
+
+// maxNamedKills is the number of killed jobs that the output names. It counts the rest.
+const maxNamedKills = 100
+
 // killAll resolves all IDs before it kills anything, so that a typo has no effect.
+//
+//nolint:contextcheck // each request has its own timeout
 func (k *killer) killAll(ctx context.Context, ids []string) (string, error) {
-	targets := make([]killTarget, 0, len(ids))
-	for _, id := range ids {
-		v, err := findTarget(ctx, k.c, id)
+	active := map[string]*api.JobView{}
+	if len(ids) >= manyIDs {
+		list, err := k.c.Jobs(ctx, api.JobsRequest{Brief: true})
 		if err != nil {
 			return "", err
 		}
-		targets = append(targets, v)
+		for i := range list.Jobs {
+			active[string(list.Jobs[i].ID)] = &list.Jobs[i]
+		}
 	}
-	text, err := k.killTargets(ctx, targets)
+	targets := make([]*killTarget, len(ids))
+	for i, id := range ids {
+		if job, ok := active[id]; ok {
+			targets[i] = jobTarget(k.c, job)
+			continue
+		}
+		err := k.request(func(ctx context.Context) (err error) {
+			targets[i], err = findTarget(ctx, k.c, id)
+			return err
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	text, err := k.killTargets(targets, k.wait)
 	if err != nil || !k.wait {
 		return text, err
 	}
-	return text, k.await(func(ctx context.Context) error { //nolint:contextcheck // see await
+	return text, k.await(func(ctx context.Context) error {
 		for _, v := range targets {
+			if !v.stopping && len(v.job.Replaces) == 0 { // only a job can be known to have stopped
+				continue
+			}
 			if err := v.awaitExit(ctx); err != nil {
 				return err
 			}
@@ -123,9 +151,7 @@ func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string,
 	}
 	text := user + " has no active jobs"
 	if len(targets) > 0 {
-		afterPrompt, cancel := context.WithTimeout(k.cmd.Context(), cmdutil.TimeoutOf(k.cmd))
-		defer cancel()
-		text, err = k.killTargets(afterPrompt, targets)
+		text, err = k.killTargets(targets, true)
 	}
 	if err != nil || !k.wait {
 		return text, err
@@ -133,62 +159,61 @@ func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string,
 	return text, k.awaitStopping(user)
 }
 
-// killTargets continues after a target that cannot be killed, usually because it has just terminated. With --wait
-// that is no error, and the text is the one to print after the wait.
-func (k *killer) killTargets(ctx context.Context, targets []killTarget) (string, error) {
-	var killed, stopping, notes []string
-	var errs []error
+// killTargets continues after a target that cannot be killed. One that has already terminated is an error unless
+// mayHaveEnded is set. With --wait, the text is the one to print after the wait.
+func (k *killer) killTargets(targets []*killTarget, mayHaveEnded bool) (string, error) {
+	var killed, stopping, ended, notes []string
+	sendErr := k.send(targets)
+	errs := []error{sendErr}
 	for _, v := range targets {
-		err := v.kill(ctx, k.reason)
-		if errors.Is(err, model.ErrEnded) {
-			v.was, err = cmp.Or(v.was, "terminated"), nil
-			if !k.wait {
-				err = fmt.Errorf("cannot kill %s: it is already %s", v.id, v.was)
-			}
-		}
-		if err != nil {
-			errs = append(errs, err)
-			if ctx.Err() != nil {
-				break
-			}
-			continue
-		}
-		if v.note != "" {
-			notes = append(notes, v.note)
+		hasEnded := errors.Is(v.err, model.ErrEnded)
+		if hasEnded {
+			v.was = cmp.Or(v.was, "terminated")
 		}
 		name := v.id
 		if v.was != "" {
 			name += " (already " + v.was + ")"
 		}
-		if k.wait || v.hasStopped(ctx, k.c) {
-			killed = append(killed, name)
-		} else {
+		switch {
+		case !v.sent:
+			continue
+		case hasEnded && !mayHaveEnded:
+			errs = append(errs, fmt.Errorf("cannot kill %s: it is already %s", v.id, v.was))
+			continue
+		case hasEnded:
+			ended = append(ended, name)
+		case v.err != nil:
+			errs = append(errs, v.err)
+			continue
+		case v.stopping && !k.wait:
 			stopping = append(stopping, name)
+		default:
+			killed = append(killed, name)
 		}
+		if v.note != "" && !slices.Contains(notes, v.note) {
+			notes = append(notes, v.note)
+		}
+	}
+	if len(ended) > 0 { // all are named, because their owner may have to undo what they did
+		notes = slices.Insert(notes, 0, "too late for "+strings.Join(ended, ", "))
 	}
 	if err := errors.Join(errs...); err != nil {
 		if names := slices.Concat(killed, stopping); len(names) > 0 {
-			err = fmt.Errorf("%w; told to stop: %s", err, strings.Join(names, ", "))
+			err = fmt.Errorf("%w; told to stop: %s", err, model.JoinFirst(names, maxNamedKills))
+		}
+		if len(ended) > 0 {
+			err = fmt.Errorf("%w; %s", err, notes[0])
 		}
 		return "", err
 	}
 	var parts []string
 	if len(killed) > 0 {
-		parts = append(parts, "killed "+strings.Join(killed, ", "))
+		parts = append(parts, "killed "+model.JoinFirst(killed, maxNamedKills))
 	}
 	if len(stopping) > 0 {
-		parts = append(parts, "stopping "+strings.Join(stopping, ", ")+hintWait)
+		parts = append(parts, "stopping "+model.JoinFirst(stopping, maxNamedKills)+hintWait)
 	}
 	return strings.Join(append(parts, notes...), "; "), nil
-}
-
-// hasStopped reports whether a target that was just killed is known to have no process.
-func (v killTarget) hasStopped(ctx context.Context, c *cmdutil.Session) bool {
-	if v.hadProcesses {
-		return false
-	}
-	job, err := c.Job(ctx, api.JobRequest{ID: v.id, Strong: true}) // one may have been placed since
-	return err == nil && job.Terminal && job.Stopping == 0
 }
 
 // await calls wait with a context of its own, which has no deadline unless --timeout was passed.
@@ -240,8 +265,8 @@ func awaitStopped(ctx context.Context, c *cmdutil.Session, ids []model.JobID) er
 // confirmUserTargets lists a user's jobs, and asks whether to kill them.
 func confirmUserTargets(
 	ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, user string, yes bool,
-) (targets []killTarget, err error) {
-	var list []cmdutil.Work
+) (targets []*killTarget, err error) {
+	var list []api.JobView
 	err = c.ReadCurrent(ctx, func() (err error) {
 		list, err = c.WorkOf(ctx, user)
 		return err
@@ -250,10 +275,9 @@ func confirmUserTargets(
 		return nil, err
 	}
 	t := cmdutil.NewTable(s.Err, "ID", "NAME").Abbreviate("NAME")
-	for _, w := range list {
-		t.Row(w.ID, w.Name)
-		kill := func(ctx context.Context, why string) error { return c.KillWork(ctx, w, why) }
-		targets = append(targets, killTarget{id: w.ID, kill: kill})
+	for i := range list {
+		t.Row(string(list[i].ID), list[i].Name)
+		targets = append(targets, jobTarget(c, &list[i]))
 	}
 	_ = t.Flush()
 	return targets, cmdutil.Confirm(s, yes, "kill --user", "Kill these jobs?")
@@ -261,12 +285,13 @@ func confirmUserTargets(
 
 // killTarget is a resolved job or executor.
 type killTarget struct {
-	id           string
-	was          string // terminal state, if it has already terminated
-	note         string // what the kill leaves in place
-	hadProcesses bool   // when it was resolved
-	kill         func(ctx context.Context, why string) error
-	awaitExit    func(ctx context.Context) error // nil for the targets of --user
+	id        string
+	job       *api.JobView // as it was resolved; nil for an executor
+	was       string       // terminal state, if it has already terminated
+	note      string       // what the kill leaves in place
+	kill      func(ctx context.Context, why string) error
+	awaitExit func(ctx context.Context) error
+	killOutcome
 }
 
 // cutProcess splits JOB/N. Other slashes belong to the name of the job, unless they follow a full ID.
@@ -305,16 +330,20 @@ type jobReader interface {
 }
 
 // findTarget resolves JOB or JOB/N.
-func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarget, error) {
+func findTarget(ctx context.Context, c *cmdutil.Session, text string) (*killTarget, error) {
 	id, number, single := cutProcess(text)
-	job, wholeText, err := findJobOrParent(ctx, c, api.JobRequest{ID: text, Unique: true}, id)
+	job, wholeText, err := findJobOrParent(ctx, c, api.JobRequest{ID: text, Unique: true, Brief: true}, id)
 	if err != nil {
-		return killTarget{}, err
+		return nil, err
 	}
 	if single && !wholeText {
 		return findExecutor(c, job, id, number)
 	}
-	target := killTarget{id: string(job.ID), hadProcesses: job.Allocated.Cores > 0}
+	return jobTarget(c, &job), nil
+}
+
+func jobTarget(c *cmdutil.Session, job *api.JobView) *killTarget {
+	target := &killTarget{id: string(job.ID), job: job}
 	target.awaitExit = func(ctx context.Context) error {
 		return awaitStopped(ctx, c, append([]model.JobID{job.ID}, job.Replaces...))
 	}
@@ -323,33 +352,33 @@ func findTarget(ctx context.Context, c *cmdutil.Session, text string) (killTarge
 	}
 	if job.Scheduled {
 		target.note = fmt.Sprintf("schedule %s stays: to stop it, use `hearth schedule pause %s`",
-			safetext.Line(job.Name), scheduleArguments(job))
+			safetext.Line(job.Name), scheduleArguments(*job))
 	}
 	target.kill = func(ctx context.Context, why string) error { return c.KillJob(ctx, job.ID, why) }
-	return target, nil
+	return target
 }
 
 // findExecutor resolves id/number within the job that id stands for.
-func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (killTarget, error) {
+func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (*killTarget, error) {
 	ref, err := model.ParseExecutorRef(string(job.ID) + "/" + number)
 	if err != nil {
-		return killTarget{}, cmdutil.Usagef("%w", err)
+		return nil, cmdutil.Usagef("%w", err)
 	}
 	if job.Driver != nil {
 		ref.Job, err = namedApp(job, id)
 		if err != nil {
-			return killTarget{}, err
+			return nil, err
 		}
 		if ref.Job == "" {
-			return killTarget{}, refuseAttempt(job, id, ref.Executor)
+			return nil, refuseAttempt(job, id, ref.Executor)
 		}
 	}
 	i := slices.IndexFunc(job.Executors, func(e api.ExecutorView) bool { return refOf(e) == ref })
 	if i < 0 {
-		return killTarget{}, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
+		return nil, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
 	}
 	found := job.Executors[i]
-	target := killTarget{id: ref.String(), hadProcesses: true}
+	target := &killTarget{id: ref.String()}
 	if found.Terminal {
 		target.was = found.ShownState()
 	}

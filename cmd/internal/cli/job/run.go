@@ -56,8 +56,8 @@ Tasks run in the current directory, by the rules of "hearth submit". Without
 shared storage, copy files with --file and --return. The shell is
 $PARALLEL_SHELL, or $SHELL if it is bash, ksh or zsh, or else /bin/sh. Local
 environment variables are passed only with --env. Tasks on a lost worker are
-rerun elsewhere. On --task-timeout, --halt now or Ctrl-C, tasks get SIGTERM, then
-SIGKILL after --kill-grace.
+rerun elsewhere, unless you pass --retries 0. On --task-timeout, --halt now or
+Ctrl-C, tasks get SIGTERM, then SIGKILL after --kill-grace.
 
 Unlike in GNU parallel, --retries does not count the first try. Its --timeout is
 --task-timeout here, its --transferfile is --file, and its --workdir is --chdir.
@@ -97,7 +97,8 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	f.placing = config.BindPlacementFlags(fs, "task")
 	fs.BoolVarP(&f.opts.KeepOrder, "keep-order", "k", false, "print output in input order")
 	fs.BoolVar(&f.opts.Tag, "tag", false, "start each line of output with the input and a tab")
-	fs.IntVar(&f.opts.Retries, "retries", 0, "times to run a task again after a failure")
+	fs.IntVar(&f.opts.Retries, "retries", 0,
+		"times to run a task again after a failure; an explicit 0 also fails a task whose worker is lost")
 	cmdutil.DurationVar(fs, &f.opts.Timeout, "task-timeout", 0,
 		"kill a task that runs longer than this (default: no limit)")
 	cmdutil.DurationVar(fs, &f.killGrace, "kill-grace", 2*time.Second, "time between SIGTERM and SIGKILL")
@@ -177,6 +178,7 @@ func (f *runFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) err
 	if err := f.options(s, args); err != nil {
 		return err
 	}
+	f.opts.AtMostOnce = cmd.Flags().Changed("retries") && f.opts.Retries == 0
 	stderr := cmdutil.Verbatim(s.Err)
 	deps := run.Deps{Stdin: s.In, Stdout: s.Out, Stderr: stderr, IsTerminal: isTerminal(stderr)}
 	if !f.opts.DryRun {

@@ -58,8 +58,9 @@ without --kill-on-interrupt.
 
 With --completions N, the job is an array: the command runs once for each
 HEARTH_JOB_INDEX from 0 to N-1, and the job succeeds if all of them do. A failed
-index is retried, on another worker if possible, and does not stop the others. An
-index whose worker is lost runs again without using a retry.
+index is retried, on another worker if possible, and does not stop the others. A
+command that is preempted or loses its worker runs again without using a retry.
+With an explicit --retries 0, every command runs at most once, and fails instead.
 
 With --executors N --min-executors N, the job is a gang: its members start, fail
 and restart together, and a restart after a failure uses one retry. They find
@@ -124,7 +125,7 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 
 func (f *submitFlags) bind(cmd *cobra.Command) {
 	f.workFlags.bind(cmd, fmt.Sprintf(
-		"%d for each index of an array, no limit with --service or --supervise, otherwise 0",
+		"%d for each index of an array, no limit with --service or --supervise, otherwise none after a failure",
 		jobspec.DefaultArrayRetries))
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)

@@ -119,6 +119,9 @@ func markUnreachable(err error) error {
 
 // jobExit reports an unsuccessful job on w and returns its exit code as an error.
 func jobExit(w io.Writer, v api.JobView) error {
+	if v.Restarts > 0 {
+		_, _ = fmt.Fprintf(w, "hearth: in job %s, %s\n", v.ID, v.DescribeRestarts())
+	}
 	if v.State != model.JobFinished {
 		_, _ = fmt.Fprintf(w, "hearth: job %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}

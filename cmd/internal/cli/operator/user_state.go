@@ -15,7 +15,7 @@ type userState struct {
 	name        string
 	tokens      []api.TokenView
 	otherTokens []api.TokenView
-	work        []cmdutil.Work
+	work        []api.JobView
 	secrets     []string
 	schedules   []string
 	properties  bool // saved for Spark Connect
@@ -79,9 +79,7 @@ func readWork(ctx context.Context, c *cmdutil.Session, u *userState) (err error)
 // readAnyWork reads one active job, if there is any.
 func readAnyWork(ctx context.Context, c *cmdutil.Session, u *userState) error {
 	jobs, err := c.Jobs(ctx, api.JobsRequest{User: u.name, Page: api.Page{PageSize: 1}})
-	for _, job := range jobs.Jobs {
-		u.work = append(u.work, cmdutil.Work{ID: string(job.ID), Name: job.Name})
-	}
+	u.work = jobs.Jobs
 	return err
 }
 
