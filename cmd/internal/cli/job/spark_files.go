@@ -83,7 +83,7 @@ func locate(cmd *cobra.Command, location string) string {
 var (
 	urlScheme = regexp.MustCompile(`^[A-Za-z][\w+.-]*:/`)
 	// misreadBySpark matches what spark-submit takes for syntax in a list of files. The driver protects the names of
-	// the application, -i and --files; see SentFiles.java.
+	// a script, a SQL file, -i and --files; see SentFiles.java.
 	misreadBySpark = regexp.MustCompile(`[,#:*?\[\]{}\\]`)
 	// misreadBeforeAlias matches what keeps Spark from parsing PATH#ALIAS as a URI.
 	misreadBeforeAlias = regexp.MustCompile(`[,#:*?\[\]{}\\\s%"<>^|\x60]`)
@@ -109,7 +109,8 @@ func (f *sparkFlags) ship(what, location string, ps *problems) string {
 	if what == "--py-files" && !slices.Contains([]string{".py", ".zip", ".egg", ".jar"}, filepath.Ext(name)) {
 		name = strings.TrimSuffix(name, filepath.Ext(path)) + filepath.Ext(path) // executors import only from those
 	}
-	if what == "--py-files" || what == "--jars" { // programs use only what is inside them
+	isMainJar := what == "application" && filepath.Ext(name) == ".jar"
+	if what == "--py-files" || what == "--jars" || isMainJar { // programs use only what is inside them
 		name = misreadBySpark.ReplaceAllString(name, "_")
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {

@@ -27,6 +27,9 @@ func TestSparkSubmit_TakesAnExistingPathLiterally(t *testing.T) {
 			t.Errorf("%s: got %q for %q, want %q", tc.flag, got, req.Resource, tc.want)
 		}
 	}
+	if _, req, _ := parseSpark(t, "--class A x:y,z.jar"); req.Resource != "./x_y_z.jar" {
+		t.Errorf("got the application %q, which executors cannot fetch", req.Resource)
+	}
 	if _, _, _, err := tryParseSpark(t, "--archives x:y,z.jar conf/#12.py"); err == nil || !strings.Contains(err.Error(), "x:y,z.jar#data") {
 		t.Errorf("got %v, want the form that works", err)
 	}

@@ -9,7 +9,6 @@ import java.io.File;
 import java.io.IOException;
 import java.net.URI;
 import java.nio.file.Files;
-import java.util.List;
 import org.apache.spark.SparkConf;
 import org.apache.spark.deploy.SparkSubmit;
 import org.apache.spark.deploy.SparkSubmitArguments;
@@ -25,13 +24,6 @@ import scala.Tuple4;
 final class ClusterSubmit extends SparkSubmit {
   /** Holds the downloads that must not appear in the working directory. */
   static final String DOWNLOADS = ".hearth-downloads";
-
-  /** The URIs that spark.files gets only after SparkSubmit has expanded its globs. */
-  private final List<String> misreadFiles;
-
-  ClusterSubmit(List<String> misreadFiles) {
-    this.misreadFiles = misreadFiles;
-  }
 
   @Override
   @SuppressWarnings({"rawtypes", "unchecked"}) // the type arguments include Scala's Seq
@@ -50,10 +42,7 @@ final class ClusterSubmit extends SparkSubmit {
     if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
       conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
     }
-    for (String file : misreadFiles) {
-      String others = conf.get(SentFiles.PROPERTY, "");
-      conf.set(SentFiles.PROPERTY, others.isEmpty() ? file : others + "," + file);
-    }
+    SentFiles.addPlugin(conf);
     File project = new File(".hearth-project.zip"); // see package projectzip
     if (project.exists()) {
       String own = conf.get("spark.archives", "");
@@ -82,7 +71,7 @@ final class ClusterSubmit extends SparkSubmit {
     try {
       if (!args.isPython() && !args.isR() && !location.equals("spark-internal")) {
         args.primaryResource_$eq(
-            SentFiles.uriOf(fetch(Utils.resolveURI(location), new File(""), conf)));
+            fetch(Utils.resolveURI(location), new File(""), conf).toURI().toString());
       }
       if (args.archives() == null || args.archives().isEmpty()) {
         return;

@@ -25,11 +25,11 @@ public final class Driver {
    */
   public static void main(String[] args) throws IOException {
     Properties properties = load(args[1]);
-    List<String> misreadFiles = SentFiles.takeMisread(properties);
+    SentFiles.takeMisread(properties);
     String[] submitArgs = withProperties(properties, Arrays.asList(args).subList(2, args.length));
     chooseIvyHome();
     requireShims();
-    ClusterSubmit driver = new ClusterSubmit(misreadFiles);
+    ClusterSubmit driver = new ClusterSubmit();
     if (args[0].equals("prepare")) {
       ClusterSubmit.prepareDirectory(driver.parseArguments(submitArgs));
       System.exit(0); // a file system may have started threads

@@ -1,45 +1,47 @@
 package io.hearthd.spark.driver;
 
+import io.hearthd.spark.Plugins;
 import java.io.File;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.regex.Pattern;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.plugin.DriverPlugin;
+import org.apache.spark.api.plugin.ExecutorPlugin;
+import org.apache.spark.api.plugin.PluginContext;
+import org.apache.spark.api.plugin.SparkPlugin;
 
 /**
  * Protects the names of the files that came with the submission. SparkSubmit takes a "#" for the
- * start of a fragment, splits lists at commas, and expands the entries of spark.files as Hadoop
- * globs, in which a colon is an error. SparkContext takes an escaped URI as it is.
+ * start of a fragment, and expands the entries of spark.files as Hadoop globs, in which a colon is
+ * an error. Executors split that list at commas, even escaped ones. SparkContext.addFile does none
+ * of this, so a plugin calls it for such files.
  */
-final class SentFiles {
-  static final String PROPERTY = "spark.files";
+public final class SentFiles implements SparkPlugin {
+  private static final String PROPERTY = "spark.files";
 
   private static final Pattern MISREAD = Pattern.compile("[,#:*?\\[\\]{}\\\\]");
 
-  private SentFiles() {}
+  /** The URIs that takeMisread has removed from the property. */
+  private static final List<String> TAKEN = new CopyOnWriteArrayList<>();
 
-  static String uriOf(File file) {
-    return file.toPath()
-        .toAbsolutePath()
-        .normalize()
-        .toFile()
-        .toURI()
-        .toString()
-        .replace(",", "%2C");
-  }
-
-  /**
-   * Returns the URI of a sent file whose name SparkSubmit would misread, and otherwise location.
-   */
+  /** Returns the URI of a sent file whose name SparkSubmit would misread, or else location. */
   static String protect(String location) {
-    boolean misread = location.startsWith("./") && MISREAD.matcher(location).find();
-    return misread && new File(location).isFile() ? uriOf(new File(location)) : location;
+    File file = new File(location);
+    if (location.startsWith("./") && MISREAD.matcher(location).find() && file.isFile()) {
+      return file.toPath().toAbsolutePath().normalize().toFile().toURI().toString();
+    }
+    return location;
   }
 
-  /** Removes such files from spark.files, and returns their URIs. See sparkconf.SentEntry. */
-  static List<String> takeMisread(Properties properties) {
+  /** Removes such files from spark.files. sparkconf.SentEntry has written its entries. */
+  static void takeMisread(Properties properties) {
     List<String> kept = new ArrayList<>();
-    List<String> taken = new ArrayList<>();
     for (String entry : properties.getProperty(PROPERTY, "").split(",")) {
       String name =
           new File(entry).exists() ? entry : entry.replace("%2C", ",").replace("%23", "#");
@@ -47,15 +49,37 @@ final class SentFiles {
       if (location.equals(name)) {
         kept.add(entry);
       } else {
-        taken.add(location);
+        TAKEN.add(location);
       }
     }
-    if (!taken.isEmpty()) {
+    if (!TAKEN.isEmpty()) {
       properties.remove(PROPERTY);
       if (!kept.isEmpty()) {
         properties.setProperty(PROPERTY, String.join(",", kept));
       }
     }
-    return taken;
+  }
+
+  static void addPlugin(SparkConf conf) {
+    if (!TAKEN.isEmpty()) {
+      Plugins.add(conf, SentFiles.class);
+    }
+  }
+
+  @Override
+  public DriverPlugin driverPlugin() {
+    return new DriverPlugin() {
+      @Override
+      public Map<String, String> init(SparkContext context, PluginContext plugin) {
+        Plugins.remove(context.conf(), SentFiles.class);
+        TAKEN.forEach(context::addFile);
+        return Collections.emptyMap();
+      }
+    };
+  }
+
+  @Override
+  public ExecutorPlugin executorPlugin() {
+    return null;
   }
 }
