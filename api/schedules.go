@@ -17,7 +17,7 @@ const ScheduleAheadOfClock = "the schedule is ahead of the clock"
 type SetScheduleRequest struct {
 	Submission model.JobSpec
 	Cron       string // five fields, or a descriptor such as @daily
-	TimeZone   string // an IANA name; empty means UTC
+	TimeZone   string // an IANA name; if empty, a schedule keeps its zone, and a new one gets the cluster's
 }
 
 // SetScheduleResponse describes the schedule after the change.

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/lifecycle"
+	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -301,6 +302,7 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("bootstrap", m.bootstrapper.Run, nil)
 	g.Add("hash reports", m.hashChecker.Run, nil)
 	g.Add("alarms", m.monitor.Run, nil)
+	g.Add("directories of schedules", endpoint.DirectoryChecker{Views: m.views, Conn: m.conns.Get}.Run, nil)
 	g.Add("outcome log", func(ctx context.Context) error { return m.outcomes.Run(ctx, m.log) }, nil)
 	g.Add("audit", m.audit.Run, nil)
 	g.Add("access", func(ctx context.Context) error { return m.access.WatchLeader(ctx, m.leader.SinceLeaderSeen) }, nil)

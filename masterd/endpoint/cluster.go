@@ -84,7 +84,10 @@ func (s *ClusterService) prepareSpec(
 	ctx context.Context, call rpc.CallInfo, spec *model.JobSpec,
 ) (sizing string, err error) {
 	spec.User = userOf(call, spec.User)
-	spec.PythonLock, spec.ScheduledTime, spec.TimeZone = "", "", "" // only a rerun or a schedule sets them
+	spec.PythonLock, spec.ScheduledTime = "", "" // only a rerun or a schedule sets them
+	if err := spellZones(spec); err != nil {
+		return "", err
+	}
 	// Masters dial PeerHost, so only a master's Spark gateway may choose it.
 	if spec.Spark != nil && call.CertRole != "" && call.CertRole != tlsconf.RoleMaster {
 		spec.Spark = spec.Spark.Clone()

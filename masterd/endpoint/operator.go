@@ -36,6 +36,10 @@ func (s *ClusterService) SetSettings(ctx context.Context, call rpc.CallInfo, val
 	if err := submit.CheckDefaults(values); err != nil {
 		return err
 	}
+	values, err := spellZoneSettings(values)
+	if err != nil {
+		return err
+	}
 	cmd := &replogv1.SetSettings{}
 	values = sparkconf.Normalize(values)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -45,7 +49,7 @@ func (s *ClusterService) SetSettings(ctx context.Context, call rpc.CallInfo, val
 		}
 		cmd.Settings = append(cmd.Settings, &replogv1.Setting{Name: name, Value: value})
 	}
-	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SetSettings{SetSettings: cmd}})
+	_, err = s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SetSettings{SetSettings: cmd}})
 	return err
 }
 

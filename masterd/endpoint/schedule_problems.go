@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/spark/sizing"
+	"github.com/hearthd/hearth/wire"
 )
 
 // capacity is the part of the state that decides whether a job can ever be placed.
@@ -38,6 +39,7 @@ type knownObstacles struct {
 	// queue and secrets are those of the next run, under the current defaults.
 	queue   string
 	secrets map[string]string // the required ones
+	dir     string            // the working directory, or "" for a private one
 }
 
 // scheduleChecker says what would keep the runs of schedules from starting. It is not safe for concurrent use.
@@ -46,6 +48,8 @@ type scheduleChecker struct {
 	hasUpload func(model.Upload) bool
 	cache     *obstacleCache
 	explainer func() *explain.Explainer
+	// directories is nil until DirectoryChecker has made its first scan.
+	directories *map[wire.DirectoryRequest]directoryResult
 }
 
 // checker returns a scheduleChecker for v. It takes O(workers + schedules).
@@ -65,7 +69,9 @@ func (vs *Views) checker(v *fsm.View) scheduleChecker {
 		}
 	}
 	explainer := sync.OnceValue(func() *explain.Explainer { return explain.New(v.At(v.Tick()), explain.Options{}) })
-	return scheduleChecker{v: v, hasUpload: vs.HasUpload, cache: cache, explainer: explainer}
+	return scheduleChecker{
+		v: v, hasUpload: vs.HasUpload, cache: cache, explainer: explainer, directories: vs.directories.Load(),
+	}
 }
 
 // ScheduleProblems implements recurring.Deps.Problems.
@@ -96,6 +102,9 @@ func (c scheduleChecker) problems(j *model.NamedJob) []string {
 	if len(missing) > 0 {
 		problems = append(problems, "uploaded files are missing: "+listFiles(missing)+"; submit the schedule again")
 	}
+	if problem := c.directoryProblem(j.Key, known.dir); problem != "" {
+		problems = append(problems, problem)
+	}
 	return append(problems, known.texts...)
 }
 
@@ -116,6 +125,8 @@ func (c scheduleChecker) findObstacles(j *model.NamedJob) knownObstacles {
 		_, err = adapt(idleSite, c.v, j.Key, &s)
 	}
 	known := knownObstacles{submitIndex: j.Schedule.SubmitIndex, queue: s.Queue, secrets: s.RequiredSecrets()}
+	command, _ := s.Command.WithStoredDir() // as workers do before the cluster has feature level 2
+	known.dir = command.Dir
 	if err != nil {
 		known.texts = []string{err.Error()}
 	} else {

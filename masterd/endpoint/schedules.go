@@ -1,7 +1,6 @@
 package endpoint
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -64,13 +63,13 @@ func (s *ScheduleService) SetSchedule(
 	if err != nil {
 		return api.SetScheduleResponse{}, err
 	}
-	set := &replogv1.SetSchedule{
-		Submission: submission,
-		Cron:       strings.Join(strings.Fields(req.Cron), " "),
-		TimeZone:   cmp.Or(req.TimeZone, "UTC"),
-	}
+	set := &replogv1.SetSchedule{Submission: submission, Cron: strings.Join(strings.Fields(req.Cron), " ")}
 	var old *model.NamedJob
 	res, err := s.commit(ctx, call, func() (_ *replogv1.Command, err error) {
+		set.TimeZone, err = scheduleZone(s.Views.View(), key, req.TimeZone)
+		if err != nil {
+			return nil, err
+		}
 		old, set.Advance, err = s.planSubmission(ctx, key, set)
 		return &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}, err
 	})
@@ -108,6 +107,10 @@ func (s *ScheduleService) checkSubmission(
 ) (*replogv1.JobSpec, error) {
 	spec.User, spec.PythonLock, spec.ScheduledTime = userOf(call, spec.User), "", ""
 	fitFeatureLevel(s.Views.View(), &spec)
+	if err := spellZones(&spec); err != nil {
+		return nil, err
+	}
+	spec.TimeZone = "" // each run gets the schedule's
 	stored := codec.SpecToProto(spec)
 	_, err := s.Prepare(ctx, key, new(spec.Clone()))
 	return stored, err

@@ -46,6 +46,7 @@ type Views struct {
 
 	listedSchedules atomic.Value // a scheduleCache, which is never modified
 	obstacles       atomic.Pointer[obstacleCache]
+	directories     directoryResults
 
 	quorumMu sync.Mutex
 	quorum   api.Quorum

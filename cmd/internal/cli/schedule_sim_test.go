@@ -98,10 +98,10 @@ func TestSimSchedule_FromSubmissionToDeletion(t *testing.T) {
 				s.match("job list --all -o wide", 0, " DUE ", "^"+failed+` .* \S+\+01:00 .*7`)
 				s.match("schedule resume nightly", 0, `next due \w{3} \S+ 02:00 \+01:00`)
 
-				s.match(command+" --name nightly --schedule *~*~*~*~* -o json -- sleep forever", 0, `"updated": true`, `"time_zone": "UTC"`)
+				s.match(command+" --name nightly --schedule *~*~*~*~* -o json -- sleep forever", 0, `"updated": true`, `"time_zone": "Europe/Berlin"`)
 				time.Sleep(3*time.Minute + 10*time.Second)
 				s.match("schedule list", 0, ` SKIPPED F\.AS$`)
-				s.match("schedule show nightly -o wide", 0, `\+00:00 and \d later - SKIPPED - - .*still active`, `\+00:00 \S+ ACTIVE \S+ \dm`)
+				s.match("schedule show nightly -o wide", 0, `\+01:00 and \d later - SKIPPED - - .*still active`, `\+01:00 \S+ ACTIVE \S+ \dm`)
 				s.match("why -o wide nightly", 0, `\(nightly\) is RUNNING`, "SKIPPED: .*still active")
 				s.match("schedule run nightly", cmdutil.ExitFailed, "active run")
 				s.match("schedule pause nightly", 0, "its active run continues")
@@ -331,7 +331,7 @@ func TestSimSubmit_NotesWhatNewVersionDrops(t *testing.T) {
 		dropped := []string{"no longer has --notify data$", "no longer has --max-runtime 4h", "no longer has --secret DB=db$", "no longer has --supervise$"}
 
 		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin"+flags+" -- true", 0)
-		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* -- true", 0, append(dropped,
+		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* --time-zone UTC -- true", 0, append(dropped,
 			"now has --time-zone UTC instead of Europe/Berlin$", `now has --schedule .0 3 \* \* \*. instead of .0 2 `)...)
 		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* -- false", 0, `schedule run nightly.\nnightly$`) // no note
 

@@ -1973,7 +1973,7 @@ type SetScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Five fields, such as "0 2 * * *", or a descriptor such as @daily.
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
-	// An IANA name, such as Europe/Berlin. Default: UTC.
+	// An IANA name, such as Europe/Berlin. By default, a schedule keeps its zone, and a new one gets the cluster's.
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	// It must have a name, and cannot set service, replace or request_id.
 	Job *SubmitRequest `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`

@@ -153,8 +153,8 @@ func (r *recurringFlags) bind(cmd *cobra.Command) {
 	}
 	fs.Func("schedule", "run at the times of this cron `expression`, such as '0 2 * * *' or @hourly, instead of now",
 		nonEmpty(&r.cron))
-	fs.Func("time-zone", "time `zone` of --schedule and its runs, such as Europe/Berlin (default: UTC)",
-		nonEmpty(&r.timeZone))
+	fs.Func("time-zone", "time `zone` of --schedule and its runs, such as Europe/Berlin "+
+		"(default: unchanged, or the cluster's time_zone for a new schedule)", nonEmpty(&r.timeZone))
 }
 
 func groupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
@@ -172,7 +172,7 @@ func (f *workFlags) checkSchedule(name string, ps *problems) {
 	r := f.recurring
 	if !r.scheduled() {
 		if r.timeZone != "" {
-			ps.add(errors.New("--time-zone applies to --schedule; add that, or remove --time-zone"))
+			ps.add(errors.New("--time-zone applies to --schedule; add that, or use --env TZ=ZONE for one job"))
 		}
 		return
 	}
