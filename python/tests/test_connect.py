@@ -3,6 +3,7 @@ import shutil
 import sys
 import zipfile
 import zlib
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -34,6 +35,17 @@ def test_connect_warns_once_of_a_file_that_it_leaves_out(cluster, tmp_path, capl
         with pytest.raises(hearth_spark.HearthError, match="Spark"):
             hearth_spark.connect(project=tmp_path)
     assert caplog.text.count("not sending .env") == 1
+
+
+def test_large_data_must_be_included_or_excluded(cluster, tmp_path):
+    write(tmp_path, "1", "sum.py")
+    write(tmp_path, "1\n" * 6_000_000, "orders/large.csv")
+    for call in hearth_spark.connect, partial(hearth_spark.submit, tmp_path / "sum.py"):
+        with pytest.raises(hearth_spark.HearthError, match=r"too much data in orders/large\.csv.*exclude="):
+            call(project=tmp_path)
+    with pytest.raises(hearth_spark.HearthError, match=r"(cannot start:|no worker has) .*Spark"):
+        hearth_spark.connect(project=tmp_path, exclude="orders")
+    hearth_spark.submit(tmp_path / "sum.py", project=tmp_path, exclude=["large.*"]).kill()
 
 
 def write(directory, text, *names):

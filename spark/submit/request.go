@@ -33,8 +33,8 @@ const (
 	// ProjectProperty is the client's path of a Spark Connect server's project, so that each project gets a server and
 	// a working directory of its own. In /home/ann/shop/./notebooks, Spark's relative paths start in notebooks.
 	ProjectProperty = "spark.hearth.connect.project"
-	// IncludeProperty lists the extra paths of such a project. They too select a server, because the sessions of a
-	// server share its working directory, from which a session without them would remove them.
+	// IncludeProperty lists the included and excluded paths of a project. They select a server, because sessions of a
+	// server share its working directory, in which a session with other paths would add and remove files.
 	IncludeProperty = "spark.hearth.connect.include"
 	// RetriesProperty is how often a driver that fails runs again.
 	RetriesProperty = "spark.hearth.driver.retries"

@@ -96,11 +96,11 @@ func TestSimSparkConnect_IncludedPathsSelectAServer(t *testing.T) {
 		c.Tune = enableConnect
 		c.StartMasters(1)
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
-		for _, flags := range []string{"", " --include large.csv", ""} {
+		for _, flags := range []string{"", " --include large.csv", "", " --exclude large.csv"} {
 			s.want("spark connect start --project "+dir+flags, cmdutil.ExitOK)
 		}
-		if got := c.View().CountActiveDrivers(); got != 2 {
-			t.Errorf("got %d servers, want 2", got)
+		if got := c.View().CountActiveDrivers(); got != 3 {
+			t.Errorf("got %d servers, want 3", got)
 		}
 	})
 }

@@ -2,8 +2,9 @@
 // (ADR 0045). The directory's dependencies are the business of package requirements.
 //
 //   - rules.go decides which files stay on this machine, and git.go which of them Git ignores.
-//   - listing.go applies the rules to a directory, and leaves out what is too large.
+//   - listing.go applies the rules to a directory, and finds what is too large. exclude.go has --exclude.
 //   - archive.go writes the archive, to which packages.go adds the project's own Python packages.
 //   - program.go checks modules and notebooks, which run.py runs.
 //   - sitecustomize.py makes the project importable in each Python process.
+//   - changes.py makes a UDF fail if it opens an outdated file.
 package project

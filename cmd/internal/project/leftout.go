@@ -7,13 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/hearthd/hearth/internal/projectzip"
 )
 
 // maxLeftOutEntries bounds the names that are listed from the directories that are left out.
 const maxLeftOutEntries = 5_000
-
-// unlisted follows the name of a directory whose contents are not listed.
-const unlisted = "**"
 
 // leftOutNames returns the paths that this machine has and the cluster lacks, so that Spark can refuse to take the
 // rest of a dataset for the whole (ADR 0045). It lists the contents of directories too, because a program may create
@@ -22,11 +21,11 @@ const unlisted = "**"
 func (a *Archive) leftOutNames() (names []string) {
 	for _, name := range a.Listing.LeftOut(Credentials, Downloaded) {
 		if strings.HasSuffix(name, "/") {
-			name += unlisted
+			name += projectzip.Unlisted
 		}
 		names = append(names, name)
 	}
-	queue := a.Listing.LeftOut(Ignored, TooLarge, InLargeDir, OutsideLink, Unreadable)
+	queue := a.Listing.LeftOut(Ignored, Excluded, OutsideLink, Unreadable)
 	room := maxLeftOutEntries
 	for i := 0; i < len(queue); i++ { // breadth first, so that one deep tree does not hide the others
 		name := queue[i]
@@ -36,7 +35,7 @@ func (a *Archive) leftOutNames() (names []string) {
 		}
 		children, complete := a.Rules.childrenOf(name, room)
 		if !complete {
-			names = append(names, name+unlisted)
+			names = append(names, name+projectzip.Unlisted)
 			continue
 		}
 		names = append(names, name)

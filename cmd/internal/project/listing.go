@@ -13,11 +13,12 @@ import (
 	"github.com/hearthd/hearth/internal/projectzip"
 )
 
-// The whole archive is sent again after each edit, so these limits apply to data that the user has not included.
+// The whole archive is sent again after each edit, so a project is refused if the data that the user has not included
+// exceeds these limits.
 const (
 	MaxFileBytes = 10 << 20 // for one file
 	MaxDirBytes  = 50 << 20 // for a directory with its subdirectories
-	maxDirFiles  = 10_000   // likewise
+	MaxDirFiles  = 10_000   // likewise
 )
 
 // maxVisited ends the walk through a directory that is evidently no project.
@@ -73,6 +74,9 @@ func (l Listing) Sent() (files int, bytes int64) {
 	return files, bytes
 }
 
+// Oversized returns the paths that the user must include or exclude before the project can be sent.
+func (l Listing) Oversized() []string { return l.LeftOut(TooLarge, InLargeDir) }
+
 // List applies the rules to the directory. It fails if the files to send exceed what a worker extracts.
 func (r *Rules) List() (Listing, error) {
 	root, err := os.Stat(r.dir)
@@ -92,8 +96,8 @@ func (r *Rules) List() (Listing, error) {
 }
 
 func (r *Rules) errTooLarge() error {
-	return fmt.Errorf("%s has more than %d files or %d GiB; list its data in .gitignore, "+
-		"and read that from shared storage", r.dir, projectzip.MaxEntries, projectzip.MaxBytes>>30)
+	return fmt.Errorf("%s has more than %d files or %d GiB; --exclude its data or list that in .gitignore, "+
+		"and read it from shared storage", r.dir, projectzip.MaxEntries, projectzip.MaxBytes>>30)
 }
 
 type walker struct {
@@ -174,18 +178,20 @@ func canRead(location string, info fs.FileInfo) bool {
 	return err == nil && file.Close() == nil
 }
 
-// isOptionalData reports whether an entry is a file that is sent only while it and its directory are small.
+// isOptionalData reports whether an entry is a file that is sent only while it and its directory are small. A notebook
+// is sent without the outputs that make it large.
 func (r *Rules) isOptionalData(e Entry) bool {
-	return e.LeftOut == "" && !e.IsDir() && !isCode(e.Name) && !r.isIncluded(e.Name)
+	isProgram := isCode(e.Name) || path.Ext(e.Name) == ".ipynb"
+	return e.LeftOut == "" && !e.IsDir() && !isProgram && !r.isIncluded(e.Name)
 }
 
-// limitSize leaves out the data of a directory that has too much. Its contents are the entries from first on, to
-// whose subdirectories the limit has been applied, so a large data/raw/ does not cost the user data/sample.csv.
+// limitSize marks the data of a directory that has too much. Its contents are the entries from first on, to
+// whose subdirectories the limit has been applied, so the user hears of data/raw/ and not of all of data/.
 func (w *walker) limitSize(dir string, first int) {
 	contents := w.entries[first:]
 	data := slices.DeleteFunc(slices.Clone(contents), func(e Entry) bool { return !w.isOptionalData(e) })
 	dataFiles, dataBytes := data.Sent()
-	if dataBytes <= MaxDirBytes && dataFiles <= maxDirFiles {
+	if dataBytes <= MaxDirBytes && dataFiles <= MaxDirFiles {
 		return
 	}
 	if allFiles, _ := contents.Sent(); allFiles == dataFiles && dir != "." {

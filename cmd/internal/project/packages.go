@@ -144,30 +144,16 @@ func (a *Archive) addPackage(w *zipWriter, p Package) error {
 	for _, root := range slices.Sorted(maps.Values(roots)) {
 		a.addRoot(root)
 	}
-	tooLarge := map[string]bool{}
-	for _, name := range a.Listing.LeftOut(TooLarge, InLargeDir) {
-		tooLarge[path.Clean(name)] = true
-	}
 	for _, file := range wheel.File {
 		if !fs.ValidPath(file.Name) { // a directory
 			continue
 		}
 		name := path.Join(cmp.Or(roots[topOf(file.Name)], siteDir), file.Name)
-		if hasPathOrParent(tooLarge, name) {
-			continue
-		}
 		if err := w.addFrom(wheel, file.Name, name); err != nil {
 			return err
 		}
 	}
 	return addScripts(w, wheel)
-}
-
-func hasPathOrParent(set map[string]bool, name string) bool {
-	for name != "." && !set[name] {
-		name = path.Dir(name)
-	}
-	return set[name]
 }
 
 var (

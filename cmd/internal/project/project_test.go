@@ -40,7 +40,11 @@ func list(t *testing.T, dir string, include ...string) *Archive {
 		t.Fatal(err)
 	}
 	for _, name := range include {
-		if err := rules.Include(name); err != nil {
+		choose := rules.Include
+		if strings.HasPrefix(name, "!") {
+			choose = rules.Exclude
+		}
+		if err := choose(strings.TrimPrefix(name, "!")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -52,7 +56,7 @@ func list(t *testing.T, dir string, include ...string) *Archive {
 }
 
 func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
-	for name, tc := range map[string]struct{ script, include, want string }{
+	for name, tc := range map[string]struct{ script, include, want, oversized string }{
 		"keys without Git": {
 			script: `new p/credentials.json p/id_rsa p/Client.PEM p/.env-prod .env .aws/config ann.login .env.example credentials/a.py
 				echo '{"k": "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQEFAASC"}' >gcp.json; echo spark.authenticate.secret=x >spark.conf`,
@@ -101,15 +105,21 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 			script: "new ../out d/a d/b .env; echo /d/b >.gitignore; ln -s ../out o; ln -s .env e; ln -s d l; ln -s .. d/up; ln -s no gone; mkfifo f",
 			want:   "d/a l/a",
 		},
-		"a large file":          {script: "big 300 data/all; new data/sample", want: "data/sample"},
-		"a large directory":     {script: "big 9 $(seq -f data/raw/%g 6); new data/sample", want: "data/sample"},
-		"data beside code":      {script: "big 9 $(seq 6); new a.py app.yml", want: "a.py app.yml"},
-		"an included file":      {script: "echo d >.gitignore; new d/e/a d/e/b d/c", include: "d/e/a", want: "d/e/a"},
-		"an included key":       {script: "new .aws/a .aws/b ca.pem", include: ".aws/a ca.pem", want: ".aws/a ca.pem"},
-		"an included directory": {script: "echo d >.gitignore; big 60 d/a; new d/id_rsa ../x; ln -s ../../x d", include: "d", want: "d/a"},
-		"an included link":      {script: "new ../d/a ../d/.env; ln -s ../d .", include: "d", want: "d/a"},
-		"downloads":             {script: "new driver-20270104130000-0003/a app-20270104130000-0001-2/a driver-notes/a", want: "driver-notes/a"},
-		"the worker's names":    {script: "new stdout .hearth/roots .hearth-secret a/stdout", want: "a/stdout"},
+		"a large file":            {script: "big 300 data/all; new data/sample", want: "data/sample", oversized: "data/all"},
+		"a large directory":       {script: "big 9 $(seq -f data/raw/%g 6); new data/sample", want: "data/sample", oversized: "data/raw/"},
+		"data beside code":        {script: "big 9 $(seq 6); new a.py app.yml", want: "a.py app.yml", oversized: "1 2 3 4 5 6"},
+		"large but never sent":    {script: "echo d >.gitignore; big 60 d/a .venv/a a.pem; big 11 a.ipynb", want: "a.ipynb"},
+		"an excluded file":        {script: "big 11 d/a; new d/b e/d/a", include: "!d/a", want: "d/b e/d/a"},
+		"an excluded pattern":     {script: "new a.pq d/b.pq d/c e/c e/f/c", include: "!*.pq !./d*/c", want: "e/c e/f/c"},
+		"excluded in included":    {script: "big 11 d/a d/b", include: "d !d/a", want: "d/b"},
+		"included in excluded":    {script: "new d/e/a d/b", include: "d/e !d", want: "d/e/a"},
+		"a link to excluded data": {script: "new d/a b; ln -s d/a l", include: "!d", want: "b"},
+		"an included file":        {script: "echo d >.gitignore; new d/e/a d/e/b d/c", include: "d/e/a", want: "d/e/a"},
+		"an included key":         {script: "new .aws/a .aws/b ca.pem", include: ".aws/a ca.pem", want: ".aws/a ca.pem"},
+		"an included directory":   {script: "echo d >.gitignore; big 60 d/a; new d/id_rsa ../x; ln -s ../../x d", include: "d", want: "d/a"},
+		"an included link":        {script: "new ../d/a ../d/.env; ln -s ../d .", include: "d", want: "d/a"},
+		"downloads":               {script: "new driver-20270104130000-0003/a app-20270104130000-0001-2/a driver-notes/a", want: "driver-notes/a"},
+		"the worker's names":      {script: "new stdout .hearth/roots .hearth-secret a/stdout", want: "a/stdout"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			newProject(t, tc.script)
@@ -117,6 +127,9 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 			files := slices.DeleteFunc(listing.sentNames(), func(name string) bool {
 				return strings.HasSuffix(name, "/") || strings.HasSuffix(name, ".gitignore")
 			})
+			if got := strings.Join(listing.Oversized(), " "); got != tc.oversized {
+				t.Errorf("got the oversized paths %q, want %q", got, tc.oversized)
+			}
 			if got := strings.Join(files, " "); got != tc.want {
 				t.Errorf("got %q, want %q: %v", got, tc.want, listing)
 			}

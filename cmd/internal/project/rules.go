@@ -27,6 +27,7 @@ type Reason string
 const (
 	ToolState   Reason = "a virtual environment, cache or other local state"
 	Ignored     Reason = "ignored by Git"
+	Excluded    Reason = "excluded"
 	Downloaded  Reason = "downloaded from a job"
 	Credentials Reason = "may hold a key or password"
 	TooLarge    Reason = "too large"
@@ -67,6 +68,8 @@ type Rules struct {
 	dir                    string // absolute, without links
 	isHome                 bool
 	included               []string // relative to dir
+	excluded               []string // likewise
+	excludedPatterns       []string
 	git                    *gitIgnores
 	toolState, credentials *gitignore.Matcher
 	bySize                 map[int64][]string // see filesOfSize
@@ -141,8 +144,15 @@ func (r *Rules) Include(location string) error {
 	return nil
 }
 
-// Included returns the names that Include has added, sorted.
-func (r *Rules) Included() []string { return slices.Sorted(slices.Values(r.included)) }
+// Choices returns the sorted names that Include has added, and those of Exclude, which start with an exclamation mark.
+func (r *Rules) Choices() []string {
+	choices := slices.Clone(r.included)
+	for _, name := range slices.Concat(r.excluded, r.excludedPatterns) {
+		choices = append(choices, "!"+name)
+	}
+	slices.Sort(choices)
+	return choices
+}
 
 // within reports whether the relative path name is dir, or lies below it.
 func within(name, dir string) bool {
@@ -182,6 +192,8 @@ func (r *Rules) checkEntry(name string) Reason {
 		return ToolState
 	case r.isHome && strings.HasPrefix(name, ".") && path.Dir(name) == ".": // every tool keeps its tokens there
 		return ToolState
+	case r.isExcluded(name):
+		return Excluded
 	case isDir && !r.isIncluded(name) && downloadDir.MatchString(base):
 		return Downloaded
 	case r.credentials.MatchPath(base, isDir):

@@ -71,4 +71,4 @@ def _how_to_send(path: Path, project: Path | None) -> str:
         return f'{path} is only on this machine: send it with hearth_spark.connect(project="{directory}")'
     if not path.is_relative_to(project):
         return f"{path} is only on this machine: move it into {project}, and call connect() again"
-    return f'if {path} is new, call connect() again; if it is large or Git ignores it, add include=["{path}"]'
+    return f'if {path} is new, call connect() again; if Git ignores it, add include=["{path}"]'

@@ -57,10 +57,12 @@ def text(value: object) -> str:
     return str(value)
 
 
-def include_flags(include: Sequence[StrPath] | StrPath) -> list[str]:
-    """Turns one path or several into flags."""
-    paths = [include] if isinstance(include, str | os.PathLike) else include
-    return [f"--include={text(path)}" for path in paths]
+def path_flags(**options: Sequence[StrPath] | StrPath) -> list[str]:
+    """Turns keyword arguments with one path or several into repeated flags."""
+    result = []
+    for name, paths in options.items():
+        result += [f"--{name}={text(path)}" for path in ([paths] if isinstance(paths, str | os.PathLike) else paths)]
+    return result
 
 
 def secret_flags(secrets: Mapping[str, str] | None) -> list[str]:

@@ -53,6 +53,7 @@ def connect(
     *,
     project: StrPath | None = None,
     include: Sequence[StrPath] | StrPath = (),
+    exclude: Sequence[StrPath] | StrPath = (),
     requirements: StrPath | None = None,
     secrets: Mapping[str, str] | None = None,
     conf: Mapping[str, object] | StrPath | None = None,
@@ -74,6 +75,7 @@ def connect(
             and what Spark writes there stays on the cluster until you `download` it. If the current directory lies
             within the project, Spark's relative paths start there, so each such directory gets its own server.
         include: Files or directories of the project to send although they are large, or Git ignores them.
+        exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
         requirements: A requirements file or a `pylock.toml`, for your UDFs.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
         conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`, or a file of them.
@@ -91,7 +93,8 @@ def connect(
 
     Raises:
         HearthError: The server cannot start, you already have three busy servers, or PySpark is missing or has
-            another version than the server. The message has the reason, or the `pip` command to run.
+            another version than the server. The project has large data that is neither included nor excluded, or
+            both you and Spark have changed a dataset. The message has the reason, or the command to run.
 
     Example:
         ```python
@@ -110,7 +113,7 @@ def connect(
         pin(chosen)
     flags = _cli.flags(project=with_extras, requirements=requirements and _absolute(requirements), queue=queue)
     flags += _cli.flags(conf=conf) if isinstance(conf, Mapping) else _cli.flags(properties_file=_absolute(conf))
-    flags += _cli.secret_flags(secrets) + _cli.include_flags(include)
+    flags += _cli.secret_flags(secrets) + _cli.path_flags(include=include, exclude=exclude)
     spark = _connect(Request(chosen, tuple(flags), directory, python), restart)
     if directory:
         warn_about_imported_edits(directory)

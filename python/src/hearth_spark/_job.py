@@ -90,6 +90,7 @@ class Job:
             *paths: Files or directories, relative to the job's directory. The default is all new and changed files.
             out: The local directory. The default is a new one, which is named after the job's ID.
             force: Whether to replace local files that differ. A dataset is replaced as a whole, after the transfer.
+                What the project has left out is replaced only if `paths` names it.
             max_size: The limit for all files together. The default is `"10g"`.
 
         Returns:
@@ -131,6 +132,7 @@ def submit(
     module: bool = False,
     project: StrPath | None = None,
     include: Sequence[StrPath] = (),
+    exclude: Sequence[StrPath] = (),
     requirements: StrPath | None = None,
     python: str | None = None,
     packages: Sequence[str] | None = None,
@@ -153,6 +155,7 @@ def submit(
         module: Whether `application` is a module, as for `python -m`.
         project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
         include: Files or directories of the project to send although they are ignored or large.
+        exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
         requirements: A requirements file or a `pylock.toml`, instead of the project's dependencies.
         python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
         packages: Maven coordinates of jars to download.
@@ -196,7 +199,7 @@ def submit(
         conf=conf,
         queue=queue,
     )
-    options += _cli.include_flags(include)
+    options += _cli.path_flags(include=include, exclude=exclude)
     options += _cli.secret_flags(secrets)
     options += map(_cli.text, flags)
     chosen = choose(cluster)

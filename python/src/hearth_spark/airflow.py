@@ -31,6 +31,7 @@ class HearthSparkOperator(BaseOperator):
         module: Whether `application` is a module, as for `python -m`.
         project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
         include: Files or directories of the project to send although they are ignored or large.
+        exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
         requirements: A requirements file or a `pylock.toml`, instead of the project's dependencies.
         python: A Python version such as `"3.12"`.
         packages: Maven coordinates of jars to download.
@@ -53,6 +54,7 @@ class HearthSparkOperator(BaseOperator):
         "args",
         "project",
         "include",
+        "exclude",
         "requirements",
         "python",
         "packages",
@@ -72,6 +74,7 @@ class HearthSparkOperator(BaseOperator):
         module: bool = False,
         project: StrPath | None = None,
         include: Sequence[StrPath] = (),
+        exclude: Sequence[StrPath] = (),
         requirements: StrPath | None = None,
         python: str | None = None,
         packages: Sequence[str] | None = None,
@@ -89,6 +92,7 @@ class HearthSparkOperator(BaseOperator):
         self.module = module
         self.project = project
         self.include = include
+        self.exclude = exclude
         self.requirements = requirements
         self.python = python
         self.packages = packages
@@ -153,6 +157,7 @@ class HearthSparkOperator(BaseOperator):
             module=self.module,
             project=self.project,
             include=self.include,
+            exclude=self.exclude,
             requirements=self.requirements,
             python=self.python,
             packages=self.packages,

@@ -40,7 +40,7 @@ func (r *rig) checkProjectFiles(t *testing.T, absolute string) {
 	job.AwaitLog(t, "ok left out")
 	paths := job.AwaitLog(t, `ok job (.*)\n`)[1]
 	job.Succeed(t)
-	r.inProject(t, "cp -r . ../replaced; cd ../replaced; ~/venv/bin/hearth job download --force --out . project_files.py\n"+
+	r.inProject(t, "cp -r . ../replaced; cd ../replaced; ~/venv/bin/hearth job download --force --out . project_files.py "+paths+"\n"+
 		projectFiles+"compare - "+paths).Succeed(t)
 	r.inProject(t, submit+"--supervise --retries 0 /etc/project_files.py supervised").Succeed(t)
 
@@ -58,6 +58,41 @@ func TestSparkDeployment_ProjectFilesGoOneWay(t *testing.T) {
 		r.separateDriversFromExecutors(t)
 		r.fillProject(t, s)
 		r.checkProjectFiles(t, "refused")
+	})
+}
+
+// changingProject has the files that testdata/versions.py changes.
+const changingProject = `mkdir -p conf days/d=1 parts sent totals empty kept orders ignored
+for f in early.txt rate.txt same.txt scratch.txt app.log conf/renamed.txt days/d=1/a.csv parts/{a,b}.csv {sent,totals}/a.csv; do
+	printf 1 >$f
+done
+seq 2 | tee orders/all.csv >ignored/all.csv
+touch kept/.gitkeep; echo ignored >.gitignore; echo 'RATE = 1' >helpers.py
+python3 -c 'import sqlite3; sqlite3.connect("rates.db").executescript("CREATE TABLE rates AS SELECT 1 AS rate")'
+`
+
+func TestSparkDeployment_OneVersionOfEachFile(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newConnectRig(t, s, quickServers(t))
+		r.separateDriversFromExecutors(t)
+		r.client.write(t, "/etc/versions.conf", "spark.ui.enabled=false\nspark.sql.shuffle.partitions=1\nspark.cores.max=2\n"+
+			"spark.task.maxFailures=1\nspark.pyspark.python="+e2e.ConnectPython(t)+"\n")
+		r.client.write(t, "/etc/versions.py", e2e.ReadText(t, e2e.RepoPath("test/e2e/spark/testdata/versions.py")))
+		r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+linkPySpark(rigSparkHome(s))+changingProject).Succeed(t)
+		for mode, script := range map[string]string{
+			"local":    "~/venv/bin/python /etc/versions.py local -",
+			"job":      "~/venv/bin/hearth spark submit --follow --project . --exclude orders --properties-file /etc/versions.conf /etc/versions.py job -",
+			"notebook": "~/venv/bin/python /etc/versions.py notebook /etc/versions.conf",
+		} {
+			t.Run(mode, func(t *testing.T) {
+				p := r.inProject(t, "cp -r . ../"+mode+"; cd ../"+mode+"\n"+script)
+				p.AwaitLog(t, "ok deleted") // each wait has its own timeout
+				if mode == "notebook" {
+					p.AwaitLog(t, "ok 6 in kept")
+				}
+				p.Succeed(t)
+			})
+		}
 	})
 }
 

@@ -15,7 +15,7 @@ echo 3 >conf/factor.txt
 echo PASSWORD=x >.env
 seq 2 | tee data/orders/2026.csv data/days/d=1/a.csv data/days/d=2/a.csv >out/old/stale.csv
 truncate -s 300M data/orders/2025.csv
-printf 'd=2\nstale.csv' >.gitignore
+printf 'd=2\nstale.csv\n2025.csv' >.gitignore
 echo 'def scale(n): return int(n) * int(open("conf/factor.txt").read())' >rules/money.py
 echo 'def name(): return "top"' >util.py
 echo 'def name(): return "sibling"' >jobs/util.py

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/hearthd/hearth/client"
@@ -23,7 +24,15 @@ import (
 	"github.com/hearthd/hearth/spark/launch"
 )
 
-const includeUsage = "file or directory of the project to send although it is ignored or large (repeatable)"
+// fileChoices are the flags that override the rules for the files of a project.
+type fileChoices struct{ include, exclude []string }
+
+func (c *fileChoices) bind(fs *pflag.FlagSet) {
+	fs.StringArrayVar(&c.include, "include", nil,
+		"file or directory of the project to send although it is ignored or large (repeatable)")
+	fs.StringArrayVar(&c.exclude, "exclude", nil,
+		"file, directory or pattern such as '*.parquet' to leave out of the project (repeatable)")
+}
 
 // maxNamedPaths bounds the paths in one message.
 const maxNamedPaths = 5
@@ -36,7 +45,7 @@ type ProjectView struct {
 
 // NewProject returns the `hearth project` command.
 func NewProject(s cmdutil.Streams) *cobra.Command {
-	var include []string
+	var choices fileChoices
 	var out cmdutil.Output
 	files := &cobra.Command{
 		Use:   "files [DIR]",
@@ -45,13 +54,15 @@ func NewProject(s cmdutil.Streams) *cobra.Command {
 machine. DIR is the current directory by default. This needs no cluster.
 
 Hearth leaves out what Git ignores, virtual environments and caches, well-known key
-files, links out of the directory, files over %d MiB, and the data of a directory
-that has over %d MiB. --include overrides that, but a key file or a link inside an
-included directory must be included by its own name.`, project.MaxFileBytes>>20, project.MaxDirBytes>>20),
-		Example: "  hearth project files\n  hearth project files --include data/sample.parquet",
+files, links out of the directory, and what --exclude names. --include overrides that,
+but a key file or a link inside an included directory must be included by its own name.
+
+A project with a file over %d MiB, or a directory with over %d MiB of data, is refused
+until --include or --exclude names that data, or Git ignores it.`, project.MaxFileBytes>>20, project.MaxDirBytes>>20),
+		Example: "  hearth project files\n  hearth project files --include data/sample.parquet --exclude data/raw",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			rules, err := projectRules(cmd.Context(), filepath.Clean(filepath.Join(args...)), include)
+			rules, err := projectRules(cmd.Context(), filepath.Clean(filepath.Join(args...)), choices)
 			if err != nil {
 				return cmdutil.Usagef("%w", err)
 			}
@@ -59,11 +70,14 @@ included directory must be included by its own name.`, project.MaxFileBytes>>20,
 			if err != nil {
 				return err
 			}
+			if err := checkSize(rules, listing); err != nil {
+				warnf(cmd, "--project would be refused: %s", err)
+			}
 			view := ProjectView{Dir: rules.Dir(), Entries: listing}
 			return out.Print(s.Out, view, func(w io.Writer) error { return printListing(w, listing) })
 		},
 	}
-	files.Flags().StringArrayVar(&include, "include", nil, includeUsage)
+	choices.bind(files.Flags())
 	out.BindList(files)
 	cmd := &cobra.Command{Use: "project", Short: "See what --project would send", Args: cobra.NoArgs}
 	cmd.AddCommand(files)
@@ -72,9 +86,12 @@ included directory must be included by its own name.`, project.MaxFileBytes>>20,
 
 func printListing(w io.Writer, listing project.Listing) error {
 	for _, e := range listing {
-		if e.LeftOut != "" {
+		switch {
+		case e.LeftOut == project.TooLarge, e.LeftOut == project.InLargeDir:
+			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "refused", safetext.Line(e.Name), e.LeftOut)
+		case e.LeftOut != "":
 			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "left out", safetext.Line(e.Name), e.LeftOut)
-		} else if !e.IsDir() {
+		case !e.IsDir():
 			_, _ = fmt.Fprintf(w, "%10d  %s\n", e.Size, safetext.Line(e.Name))
 		}
 	}
@@ -83,23 +100,45 @@ func printListing(w io.Writer, listing project.Listing) error {
 	return err
 }
 
-func projectRules(ctx context.Context, dir string, include []string) (*project.Rules, error) {
+func projectRules(ctx context.Context, dir string, choices fileChoices) (*project.Rules, error) {
 	dir, _ = requirements.CutExtras(dir)
 	rules, err := project.NewRules(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, location := range include {
+	for _, location := range choices.include {
 		if err := rules.Include(location); err != nil {
 			return nil, fmt.Errorf("--include %w", err)
+		}
+	}
+	for _, location := range choices.exclude {
+		if err := rules.Exclude(location); err != nil {
+			return nil, fmt.Errorf("--exclude %w", err)
 		}
 	}
 	return rules, nil
 }
 
+// checkSize refuses large data instead of leaving it out, because Python's glob would take the rest for the whole.
+func checkSize(rules *project.Rules, listing project.Listing) error {
+	names := listing.Oversized()
+	if len(names) == 0 {
+		return nil
+	}
+	example := filepath.Join(rules.Dir(), names[0])
+	if top, _ := rules.Find(names[0]); top == path.Clean(names[0]) { // otherwise it means another file here
+		example = top
+	}
+	return fmt.Errorf("too much data in %s: a project is uploaded again after each edit, so a file may have %d MiB "+
+		"and a directory %d MiB or %d files; send each path anyway, as in `--include %s`, or leave it out with "+
+		"`--exclude %[5]s` or in .gitignore (in Python, pass include= or exclude=)",
+		safetext.Line(model.JoinFirst(names, maxNamedPaths)), project.MaxFileBytes>>20, project.MaxDirBytes>>20,
+		project.MaxDirFiles, safetext.Line(quoteAll([]string{example})))
+}
+
 // openProject prepares f.contents. The job's script is always sent, and its siblings can be imported.
 func (f *pythonFlags) openProject(ctx context.Context, env []string) error {
-	rules, err := projectRules(ctx, f.project, f.include)
+	rules, err := projectRules(ctx, f.project, f.choices)
 	if err != nil {
 		return err
 	}
@@ -133,6 +172,9 @@ func (f *pythonFlags) packProject(cmd *cobra.Command, packages []project.Package
 	if err != nil {
 		return err
 	}
+	if err := checkSize(f.contents.Rules, listing); err != nil {
+		return err
+	}
 	if !f.forJob { // Jupyter saves notebooks all the time, which would make each version of the project a new one
 		listing = slices.DeleteFunc(listing, func(e project.Entry) bool { return isNotebook(e.Name) })
 	}
@@ -148,15 +190,12 @@ func (f *pythonFlags) packProject(cmd *cobra.Command, packages []project.Package
 
 func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
 	const include = "to send a path anyway, use --include"
-	const large = "the job's copy of the data is incomplete, so use shared storage or --include"
 	for _, kind := range []struct {
 		reason         project.Reason
 		prefix, advice string
 	}{
 		{project.Ignored, "", include},
 		{project.Credentials, "warning: ", "use --secret, or --include to send a file unencrypted"},
-		{project.TooLarge, "warning: ", large},
-		{project.InLargeDir, "warning: ", large},
 		{project.OutsideLink, "warning: ", include},
 		{project.Unreadable, "warning: ", "repair the file, or list it in .gitignore"},
 		{project.BadName, "warning: ", "rename the file"},

@@ -65,6 +65,8 @@ func (f *pythonFlags) suggestProject(cmd *cobra.Command, s cmdutil.Streams, reas
 	case found && entry.LeftOut == project.Credentials:
 		cmd.PrintErrf("hearth: %s was not sent (%s); pass it with --secret file:VARIABLE=NAME, or with --include\n",
 			safetext.Line(entry.Name), entry.LeftOut)
+	case found && entry.LeftOut == project.Excluded:
+		cmd.PrintErrf("hearth: %s was not sent, because of --exclude\n", safetext.Line(entry.Name))
 	case found:
 		dir, _ := requirements.CutExtras(f.project)
 		cmd.PrintErrf("hearth: %s was not sent (%s); to send it, run:\n  %s\n",

@@ -49,23 +49,42 @@ func TestSparkSubmit_SendsALoneNotebookWithoutItsOutputs(t *testing.T) {
 	}
 }
 
+func TestSparkSubmit_RefusesLargeDataUntilTheUserDecides(t *testing.T) {
+	chdirWith(t, map[string]string{"sum.py": "", "conf/a.csv": "1\n", "conf/b c.csv": strings.Repeat("1\n", 6_000_000)})
+	_, _, _, err := tryParseSpark(t, "--project . sum.py")
+	for _, want := range []string{"--include 'conf/b c.csv'", "--exclude 'conf/b c.csv'"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	for _, choice := range []string{"--include conf", "--exclude conf", "--exclude b*.csv"} {
+		parseSpark(t, "--project . "+choice+" sum.py")
+	}
+}
+
 func TestSparkSubmit_RefusesWhatCannotRun(t *testing.T) {
 	chdirToProject(t)
 	for line, want := range map[string]string{
-		"in.csv":                          "must be a .py, .ipynb",
-		"conf":                            "use --project",
-		"--files conf etl.py":             "use --project",
-		"--requirements . etl.py":         "use --project .",
-		"--project etl.py etl.py":         "not a directory",
-		"--include in.csv etl.py":         "applies to --project",
-		"--project . --include .. etl.py": "must be a file or directory in",
-		"-m etl":                          "hearth spark submit --project . -m etl",
-		"--project . -m etl.py":           "omit -m",
-		"--project . -m conf":             "conf/__main__.py",
-		"broken.ipynb":                    "not a Jupyter notebook",
-		"empty.ipynb":                     "no code",
-		"scala.ipynb":                     "only Python notebooks",
-		"ok.ipynb --follow":               "a notebook takes none",
+		"in.csv":                                               "must be a .py, .ipynb",
+		"conf":                                                 "use --project",
+		"--files conf etl.py":                                  "use --project",
+		"--requirements . etl.py":                              "use --project .",
+		"--project etl.py etl.py":                              "not a directory",
+		"--include in.csv etl.py":                              "applies to --project",
+		"--project . --include .. etl.py":                      "must be a file or directory in",
+		"--exclude in.csv etl.py":                              "applies to --project",
+		"--project . --exclude typo etl.py":                    "must be a file or directory in",
+		"--project . --exclude [ etl.py":                       "or a pattern",
+		"--project . --exclude conf/** etl.py":                 "cannot have **",
+		"--project . --exclude . etl.py":                       "the whole project",
+		"--project . --include in.csv --exclude in.csv etl.py": "also included",
+		"-m etl":                "hearth spark submit --project . -m etl",
+		"--project . -m etl.py": "omit -m",
+		"--project . -m conf":   "conf/__main__.py",
+		"broken.ipynb":          "not a Jupyter notebook",
+		"empty.ipynb":           "no code",
+		"scala.ipynb":           "only Python notebooks",
+		"ok.ipynb --follow":     "a notebook takes none",
 	} {
 		if _, _, _, err := tryParseSpark(t, line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)

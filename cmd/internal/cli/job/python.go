@@ -19,7 +19,7 @@ import (
 // pythonFlags say which code and libraries Python gets. The zero value asks for none.
 type pythonFlags struct {
 	project, requirements, version string
-	include                        []string
+	choices                        fileChoices
 	forJob                         bool
 
 	// These are set by load. properties has only what the user has asked for, where "" overrides a default.
@@ -38,7 +38,7 @@ type pythonFlags struct {
 func (f *pythonFlags) bind(fs *pflag.FlagSet) {
 	fs.StringVar(&f.project, "project", "",
 		"`directory` to send, with its modules, small files and dependencies (see hearth project files)")
-	fs.StringArrayVar(&f.include, "include", nil, includeUsage)
+	f.choices.bind(fs)
 	fs.StringVar(&f.requirements, "requirements", "",
 		"requirements `file` or pylock.toml, from which workers build an environment (default: the project's)")
 	fs.StringVar(&f.version, "python", "",
@@ -55,8 +55,8 @@ func (f *pythonFlags) load(cmd *cobra.Command, s cmdutil.Streams, script string)
 		if err := f.openProject(cmd.Context(), s.Env); err != nil {
 			return cmdutil.Usagef("--project: %w", err)
 		}
-	} else if len(f.include) > 0 {
-		return cmdutil.Usagef("--include applies to --project; add that, or remove --include")
+	} else if len(f.choices.include)+len(f.choices.exclude) > 0 {
+		return cmdutil.Usagef("--include or --exclude applies to --project; add that, or remove the flag")
 	}
 	env, err := f.readEnvironment(cmd)
 	if err == nil && f.project != "" {

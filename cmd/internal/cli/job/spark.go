@@ -168,7 +168,7 @@ func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
 	cmdutil.GroupFlags(cmd, "Dependency flags",
-		"project", "include", "requirements", "python", "py-files", "jars", "files", "archives", "packages",
+		"project", "include", "exclude", "requirements", "python", "py-files", "jars", "files", "archives", "packages",
 		"driver-class-path")
 	cmdutil.GroupFlags(cmd, "SQL file flags", "hivevar", "define", "hiveconf", "init", "database")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",

@@ -261,8 +261,8 @@ func addConnectProject(cmd *cobra.Command, properties map[string]string, python 
 	if current, ok := rules.Find("."); ok && current != "." {
 		properties[submit.ProjectProperty] += "/./" + current
 	}
-	if included := rules.Included(); len(included) > 0 {
-		properties[submit.IncludeProperty] = strings.Join(included, ",")
+	if choices := rules.Choices(); len(choices) > 0 {
+		properties[submit.IncludeProperty] = strings.Join(choices, ",")
 	}
 	if archive == "" {
 		warnf(cmd, "the server gets only the project's dependencies; hearth_spark.connect(project=...) sends its files")
@@ -288,7 +288,7 @@ func groupConnectFlags(cmd *cobra.Command) {
 		properties = append(properties, "unset", "reset")
 	}
 	cmdutil.GroupFlags(cmd, "Property flags", properties...)
-	cmdutil.GroupFlags(cmd, "Dependency flags", "project", "include", "requirements", "python",
+	cmdutil.GroupFlags(cmd, "Dependency flags", "project", "include", "exclude", "requirements", "python",
 		"packages", "spark-version")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags", "wait", "output")
 }
