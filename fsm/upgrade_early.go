@@ -31,7 +31,21 @@ import (
 
 // Origin works out which form of format 1 a snapshot and a log have. Data that shows neither form has the same
 // meaning in both. Data that shows both was last opened by a version of today's form, whose outcomes stand.
-type Origin struct{ early, current, earlySnapshot bool }
+type Origin struct {
+	early, current, earlySnapshot bool
+	// olderVersion is the version of a master from before the early form, and otherVersion is set by any other.
+	olderVersion string
+	otherVersion bool
+}
+
+// Err wraps ErrVersion if all masters had the version stamp of a commit before the early form. Their commands may
+// still decode, but the rules that gave them their outcomes are gone.
+func (o *Origin) Err() error {
+	if o.olderVersion == "" || o.otherVersion {
+		return nil
+	}
+	return fmt.Errorf("it was %w (%s); %s", ErrVersion, o.olderVersion, runThatVersion)
+}
 
 // Early reports whether the data is in the early form, which no earlier version may open once it is marked.
 func (o *Origin) Early() bool { return o.early && !o.current }
@@ -110,10 +124,17 @@ func (o *Origin) addSpec(spec model.JobSpec) {
 	o.early = o.early || earlyServerClass(spec) != ""
 }
 
-// addVersion decides alike on all masters, but only a binary that was built in a Git clone has its commit in its version.
+var pseudoVersion = regexp.MustCompile(`^v0\.0\.0-(\d{14})-`)
+
+// addVersion decides alike on all masters, but only a binary that was built in a Git clone names its commit.
 func (o *Origin) addVersion(version string) {
 	o.early = o.early || strings.Contains(version, "-1b76cdd15059")
 	o.current = o.current || strings.Contains(version, "-7fe250dc1015")
+	if commitTime := pseudoVersion.FindStringSubmatch(version); commitTime != nil && commitTime[1] < "20270104061427" {
+		o.olderVersion = version
+	} else {
+		o.otherVersion = true
+	}
 }
 
 func (o *Origin) add(early bool) {

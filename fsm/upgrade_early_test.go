@@ -344,6 +344,19 @@ func TestOrigin_NamesAnUnknownFieldAsAnotherVersion(t *testing.T) {
 	}
 }
 
+func TestOrigin_RefusesTheStampOfAnOlderCommit(t *testing.T) {
+	t.Parallel()
+	var origin Origin
+	origin.addVersion("v0.0.0-20270103120345-c208e1e00000")
+	if err := origin.Err(); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "c208e1e0") {
+		t.Errorf("got %v, want ErrVersion with that version", err)
+	}
+	origin.addVersion("v0.0.0-20270104061427-1b76cdd15059")
+	if err := origin.Err(); err != nil {
+		t.Errorf("after a supported version has run: got %v", err)
+	}
+}
+
 func TestReadSnapshot_TellsAnotherVersionFromCorruption(t *testing.T) {
 	t.Parallel()
 	good := populatedWorld(t).snapshot()

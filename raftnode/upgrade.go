@@ -54,6 +54,9 @@ func Upgrade(dataDir string, excludeOlder func() error, log hclog.Logger) error 
 	if err != nil {
 		return err
 	}
+	if err := origin.Err(); err != nil {
+		return fmt.Errorf("%s: %w", dir, err)
+	}
 	if origin.Early() {
 		log.Info("converting the Raft log; older versions can no longer open it", "entries", len(entries))
 		if err := excludeOlder(); err != nil {
