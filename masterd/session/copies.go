@@ -86,6 +86,9 @@ func (m *Manager) checkDeparted(ctx context.Context, hello *wire.WorkerHello, w 
 		return nil
 	}
 	isRestarting := restarting(w, m.Node.ClusterTick())
+	if isRestarting && m.isKnownCopy(hello) { // the original will be back, however long its restart takes
+		return errUndecided(w)
+	}
 	if isRestarting && hello.BootID == w.BootID {
 		return nil
 	}
@@ -154,7 +157,9 @@ func (m *Manager) respondsAsAnother(ctx context.Context, hello *wire.WorkerHello
 func (m *Manager) refuseCopy(hello *wire.WorkerHello, w *model.Worker) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s := m.workerStateLocked(w.ID); time.Since(s.copyLogged) > repeatedWarning {
+	s := m.workerStateLocked(w.ID)
+	s.copyHost = model.SparkHost(hello.Offer.GRPCAddr)
+	if time.Since(s.copyLogged) > repeatedWarning {
 		s.copyLogged = time.Now()
 		m.Log.Warn("refused a copy of a running worker; give the copy an empty data directory and its own certificate",
 			"worker", string(w.ID), "addr", w.Offer.GRPCAddr, "copy", model.PrintableName(hello.Offer.GRPCAddr))
@@ -162,6 +167,13 @@ func (m *Manager) refuseCopy(hello *wire.WorkerHello, w *model.Worker) error {
 	return fmt.Errorf("%w: worker %s is already running at %s, and this worker has a copy of its data directory; "+
 		"if this host is a clone, stop this worker, empty its data directory and give it a certificate of its own; "+
 		"if the worker is moving here, stop the old one", model.ErrRejected, w.ID, w.Offer.GRPCAddr)
+}
+
+// isKnownCopy reports whether this leader has refused the sender of hello before.
+func (m *Manager) isKnownCopy(hello *wire.WorkerHello) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.workerStateLocked(hello.Worker).copyHost == model.SparkHost(hello.Offer.GRPCAddr)
 }
 
 func errUndecided(w *model.Worker) error {

@@ -42,6 +42,11 @@ func TestSimCopy_IsRefusedWhileTheOriginalLives(t *testing.T) {
 		}
 		check("beside a copy")
 
+		c.HandOver(original, 5*time.Minute)
+		time.Sleep(time.Minute)
+		c.RestartWorker(original)
+		check("after a slow planned restart")
+
 		// The copy reaches the new leader first.
 		old := c.AwaitLeader(testTimeout)
 		c.Net.Isolate(original.Host)
