@@ -54,11 +54,22 @@ def test_none_sets_nothing_and_an_empty_value_clears(script, monkeypatch):
     monkeypatch.setattr(_cli, "call", call)
     conf = {"spark.a": None, "spark.jars": [], "spark.b": ["x", "y"]}
     job = hearth_spark.submit(script, packages=[], secrets={}, env={"A": None, "B": ""}, conf=conf)
-    want = ("--packages=", "--env=B=", "--conf=spark.jars=", "--conf=spark.b=x,y", "--secret=")
+    want = ("--packages=", "--env=B=", "--conf=spark.jars=", "--conf=spark.b=x,y", "--unset-env=A", "--secret=")
     assert call.call_args.args[2:-2] == want
     job.kill()
     with pytest.raises(TypeError, match="None"):
         hearth_spark.submit(script, [None])
+
+
+def test_none_accepts_the_fallback_of_a_variable(tmp_path, monkeypatch):
+    script = tmp_path / "target.py"
+    script.write_text('import os\nprint(os.environ.get("TARGET", "production"))\n')
+    monkeypatch.setenv("TARGET", "staging")
+    with pytest.raises(hearth_spark.HearthError, match='env={"TARGET": None}'):
+        hearth_spark.submit(script)
+    job = hearth_spark.submit(script, env={"TARGET": None})
+    assert "TARGET" not in str(_cli.call("job show", "--submission", job.id)["env"])
+    job.kill()
 
 
 def test_errors_name_the_problem(script):

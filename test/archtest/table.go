@@ -204,7 +204,6 @@ func layers() map[string]Layer {
 		"internal/statefile":         {1, "checksummed JSON files"},
 		"internal/projectzip":        {0, "the archive of a project, and its extraction"},
 		"internal/timezone":          {0, "names and rules of time zones"},
-		"internal/trydir":            {0, "a working directory that workers need not have"},
 		"internal/unixsocket":        {0, "same-user Unix sockets"},
 		"internal/usertext":          {0, "turns the files that people save into text"},
 		"masterd":                    {6, "master daemon: wires fsm, raftnode, gossip, rpc, scheduler"},

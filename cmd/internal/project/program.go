@@ -8,7 +8,6 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/internal/usertext"
@@ -104,18 +103,6 @@ func FindModule(dir, module string) (found bool, err error) {
 			module, name)
 	}
 	return false, nil
-}
-
-// variableRead captures the name in os.getenv("NAME"), os.environ.get("NAME") and os.environ["NAME"].
-var variableRead = regexp.MustCompile(`(?:getenv\(|environ\.get\(|environ\[)\s*["'](\w+)["']`)
-
-// Variables returns the sorted names of the environment variables that Python code evidently uses.
-func Variables(code string) (names []string) {
-	for _, m := range variableRead.FindAllStringSubmatch(code, -1) {
-		names = append(names, m[1])
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }
 
 // Code returns the text of the Python files that are sent, except for tests.

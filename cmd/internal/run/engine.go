@@ -49,7 +49,6 @@ type engine struct {
 	fileBytes  int    // size of the per-task files of unfinished items
 	slotBusy   []bool // by slot number minus one
 	dirErr     error  // no worker has the working directory
-	dirWarned  bool   // that tasks run outside an optional directory
 	inputsDone bool
 	halted     bool // the halt policy has triggered
 	closing    bool // no more tasks are started
@@ -314,10 +313,6 @@ func (e *engine) haltNow() bool {
 const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
 --chdir DIR, or use a temporary one with --private-dir and copy files with --file and --return`
 
-const optionalDirWarning = "hearth: warning: a worker cannot enter the current directory, " +
-	"so its tasks run in temporary ones; " +
-	"copy files with --file and --return\n"
-
 // result retries or completes the item that r belongs to.
 func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	e.inFlight--
@@ -343,7 +338,7 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 		e.inFlight++
 		return nil
 	}
-	if r.ErrorCode == wire.TaskNoDirectory && j.task.Dir != "" {
+	if r.ErrorCode == wire.TaskNoDirectory {
 		// The driver has tried every worker, so report it once and stop.
 		e.dirErr = fmt.Errorf("worker %s on %s: %s\n%s", r.Worker, r.Host, r.Error, noDirectoryHint)
 		return e.notDone(j)
@@ -357,10 +352,6 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	o := outputOf(r)
 	if text != "" {
 		o.notes = fmt.Sprintf("hearth: task %d (%s): %s\n", j.seq, shortInputs(j.inputs), text)
-	}
-	if r.ErrorCode == wire.TaskNoDirectory && !e.dirWarned {
-		e.dirWarned = true
-		o.notes += optionalDirWarning
 	}
 	return e.complete(j, o, code, r)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/executor/taskapp"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
-	"github.com/hearthd/hearth/internal/trydir"
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -84,8 +84,6 @@ type Options struct {
 	// Chdir is the working directory on the workers, or PrivateDir. It defaults to the current
 	// directory.
 	Chdir string
-	// OptionalDir gives tasks a private directory on workers that cannot enter the working directory.
-	OptionalDir bool
 
 	// Bind and Advertise are the driver's listen and advertised hosts. See taskapp.Hosts for the
 	// defaults.
@@ -201,9 +199,6 @@ func (o Options) prepare() (*plan, error) {
 	note(err)
 	p.dir, err = o.directory()
 	note(err)
-	if o.OptionalDir && p.dir != "" {
-		p.env, p.dir = append(p.env, trydir.Entry(p.dir)), ""
-	}
 	note(p.prepareInputs())
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
@@ -338,8 +333,16 @@ func environment(wanted, environ []string) ([]string, error) {
 			out = append(out, name+"="+v)
 		}
 	}
+	out, _, err := timezone.ParseEnv(out)
+	if err != nil {
+		errs = append(errs, fmt.Errorf("%w: env %w", model.ErrInvalid, err))
+	}
 	return out, errors.Join(errs...)
 }
+
+// checkedByWorkers matches the variables whose values a host may lack. The executors get them as well as the tasks,
+// so that a worker supplies the rules of the time zone, and refuses a locale that it does not have.
+var checkedByWorkers = regexp.MustCompile(`^(TZ|LANG|LC_\w+|LOCPATH)=`)
 
 func lookup(environ []string, name string) (string, bool) {
 	value, found := "", false

@@ -144,6 +144,11 @@ func (r *runner) spec() model.JobSpec {
 			KillGraceMs: r.p.KillGraceMs, EnforceMemory: r.p.EnforceMemory, Secrets: r.p.Secrets,
 		},
 	}
+	for _, entry := range r.p.env {
+		if checkedByWorkers.MatchString(entry) {
+			spec.Command.Env = append(spec.Command.Env, entry)
+		}
+	}
 	r.p.Placing.Apply(&spec)
 	return spec
 }

@@ -160,7 +160,8 @@ def submit(
         python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
-        env: Environment variables of the driver and the executors.
+        env: Environment variables of the driver and the executors. If the script reads one of your own variables
+            with a fallback, give it a value here, or `None` to use the fallback.
         conf: Spark properties, such as `{"spark.executor.memory": "8g"}`.
         queue: The queue to run in.
         flags: Other flags of `hearth spark submit`, such as `["--retries", "2"]`, except `--schedule` and those
@@ -200,6 +201,7 @@ def submit(
         queue=queue,
     )
     options += _cli.path_flags(include=include, exclude=exclude)
+    options += [f"--unset-env={variable}" for variable, value in (env or {}).items() if value is None]
     options += _cli.secret_flags(secrets)
     options += map(_cli.text, flags)
     chosen = choose(cluster)

@@ -36,7 +36,8 @@ class HearthSparkOperator(BaseOperator):
         python: A Python version such as `"3.12"`.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a Hearth secret.
-        env: Environment variables of the driver and the executors.
+        env: Environment variables of the driver and the executors. If the script reads a variable of Airflow's
+            worker with a fallback, give it a value here, or `None` to use the fallback.
         conf: Spark properties.
         hearth_queue: Hearth's queue, because `queue` is Airflow's.
         flags: Other flags of `hearth spark submit`, except `--name`, with which a retry finds the job.

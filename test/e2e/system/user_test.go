@@ -25,15 +25,14 @@ func TestUser_WorksWithoutHomeUntilRemoved(t *testing.T) {
 	c.Run(t, "user", "add", "test-ann", "--out", home+"/file").WantCode(t, 0)
 	ann(home, "login", "file").WantCode(t, 0)
 
-	ann(home, "submit", "--follow", "--", "touch", "output").WantCode(t, 0).WantStderr(t, "cannot enter "+home, "--file")
-	ann(home, "submit", "--wait", "--", "./script").WantCode(t, 127).WantStderr(t, "--file")
-	ann(home, "submit", "--wait", "--chdir", ".", "--", "true").WantCode(t, 1).WantStderr(t, "permission denied")
-	if got := ann(home, "run", "-j", "1", "touch", ":::", "a", "b").WantCode(t, 0).Stderr; strings.Count(got, "--return") != 1 {
-		t.Errorf("got %q, want one warning", got)
+	ann(home, "submit", "--follow", "--", "touch", "output").WantCode(t, 1).WantStderr(t, "permission denied", "--project .", "--private-dir")
+	ann(home, "submit", "--wait", "--private-dir", "--", "touch", "output").WantCode(t, 0)
+	if got := ann(home, "run", "touch", ":::", "a", "b"); got.Code == 0 || !strings.Contains(got.Stderr, "--private-dir") {
+		t.Errorf("got %+v, want a failure with advice", got)
 	}
 	const where = "test -e hearth && printenv"
 	for _, args := range [][]string{{"submit", "--follow", "--", "sh", "-c", where + " PWD"}, {"run", where, ":::", "PWD"}} {
-		if got := ann(c.open, args...).WantCode(t, 0); got.Stdout != c.open+"\n" || strings.Contains(got.Stderr, "cannot enter") {
+		if got := ann(c.open, args...).WantCode(t, 0); got.Stdout != c.open+"\n" {
 			t.Errorf("%q in a directory that the worker has: got %q and %q", args, got.Stdout, got.Stderr)
 		}
 	}
@@ -48,8 +47,4 @@ func TestUser_WorksWithoutHomeUntilRemoved(t *testing.T) {
 			t.Errorf("the usage of %s is:\n%s", user, out)
 		}
 	}
-
-	// This machine is a worker, so a user who may be the local one gets no other directory.
-	ann(home, "login", "--token-file", c.CreateToken(t, model.RoleSubmitter, "test-bob")).WantCode(t, 0)
-	ann(home, "submit", "--wait", "--", "true").WantCode(t, 1).WantStderr(t, "permission denied")
 }

@@ -29,6 +29,7 @@ type workFlags struct {
 	out        cmdutil.Output
 	name       string
 	env        []string
+	unsetEnv   []string
 	secrets    []string
 	python     pythonFlags
 	supervise  bool
@@ -53,6 +54,8 @@ func (f *workFlags) bind(cmd *cobra.Command, retriesDefault string) {
 	f.bindWaiting(cmd)
 	fs := cmd.Flags()
 	fs.StringVar(&f.name, "name", "", "job name (default: the program name)")
+	fs.StringArrayVar(&f.unsetEnv, "unset-env", nil,
+		"`NAME` of a variable of your shell that the script reads, but the job is to do without (repeatable)")
 	f.python.bind(fs)
 	f.recurring.bind(cmd)
 	fs.BoolVar(&f.supervise, "supervise", false,
@@ -192,8 +195,9 @@ func (f *workFlags) checkSchedule(name string, ps *problems) {
 	}
 }
 
-// check adds any errors in the output and wait flags to ps.
+// check adds any errors in --unset-env and in the output and wait flags to ps.
 func (f *workFlags) check(ps *problems) {
+	f.checkUnsetEnv(ps)
 	if f.wait && f.detach {
 		ps.add(errors.New("--wait and --detach are mutually exclusive"))
 	}

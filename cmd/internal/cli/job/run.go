@@ -188,7 +188,6 @@ func (f *runFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) err
 		}
 		defer func() { _ = c.Close() }()
 		deps.Client, deps.Masters = c.Client, c.Config.Masters
-		f.opts.OptionalDir = f.opts.Chdir == "" && dirIsOptional(cmd.Context(), c)
 	}
 	sum, code, err := run.Run(cmd.Context(), f.opts, deps)
 	switch {

@@ -13,6 +13,9 @@ import (
 	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
@@ -31,6 +34,8 @@ type sparkFlags struct {
 	loadDefaults    bool
 	kill, status    string
 	sql             sqlFlags
+
+	fallbacks []string // see checkVariables
 }
 
 // NewSpark returns the `hearth spark` command.
@@ -110,7 +115,7 @@ worker. See "hearth wait --help" for the exit codes.
 			req.Version = launch.VersionIn(launch.ParseEnv(s.Env)["SPARK_HOME"])
 			if f.recurring.scheduled() { // a schedule outlives the workers' patch releases
 				req.Version = release.Series(req.Version)
-			} else if zone := localZone(s.Env); zone != "" { // a schedule has a zone of its own
+			} else if zone, err := timezone.Local(config.Getenv(s.Env, timezone.Variable)); err == nil {
 				req.Properties[submitterZoneProperty] = zone
 			}
 			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
@@ -161,7 +166,8 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 // groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags",
-		"module", "class", "name", "conf", "properties-file", "spark-version", "env", "secret", "driver-java-options")
+		"module", "class", "name", "conf", "properties-file", "spark-version", "env", "unset-env", "secret",
+		"driver-java-options")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "num-executors", "total-executor-cores",
 		"driver-memory", "driver-cores", "queue")
@@ -256,8 +262,8 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 	maps.Copy(req.Env, env)
 	req = req.Translate()
 	code := f.setProgram(cmd, s, &req, args[0], &ps)
-	if f.python.contents != nil {
-		code += f.python.contents.Code()
+	if f.module && f.python.contents != nil {
+		code = project.ModuleCode(f.python.contents.Rules.Dir(), args[0])
 	}
 	for _, o := range sparkOptions() {
 		if o.kind == filesOption && req.Properties[o.property] != "" {
@@ -269,7 +275,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		}
 	}
 	req.Files, req.Artifacts = f.local.inline, f.local.artifacts
-	for _, warning := range append(unusedLocalConfig(s.Env, req), unpassedVariables(code, s.Env, req)...) {
+	for _, warning := range append(unusedLocalConfig(s.Env, req), f.checkVariables(code, s.Env, req)...) {
 		warnf(cmd, "%s", warning)
 	}
 	return req, ps.usageError(func() error {
@@ -288,6 +294,9 @@ func (f *sparkFlags) sparkSpec(
 	}
 	settings, err := c.Settings(ctx)
 	if err != nil {
+		return model.JobSpec{}, err
+	}
+	if err := f.refuseFallbacks(req, settings.SparkDefaults); err != nil {
 		return model.JobSpec{}, err
 	}
 	if isNotebook(f.python.script) {

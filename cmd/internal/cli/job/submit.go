@@ -15,8 +15,8 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/trydir"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
 )
 
 // Values of --deploy-mode.
@@ -48,8 +48,8 @@ const submitHelp = `Run a command on the cluster and print the job's ID. To run 
 use "hearth spark submit" instead.
 
 The command is executed directly, without a shell, in the current directory.
-Workers that lack it are skipped. If you have logged in and it is on a disk that the
-cluster does not share, as on a laptop, they use an empty directory and print a warning.
+Workers that lack it are skipped, and the job fails if none has it. From a laptop,
+send the directory with --project ., or use an empty one with --private-dir.
 
 By default, submit returns once the job is placed, and periodically prints why it
 is waiting. With --wait it behaves like "hearth wait", and --follow also prints
@@ -98,23 +98,20 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 			if err := f.loadJob(cmd, s, script); err != nil {
 				return err
 			}
+			reads := f.commandFallbacks(args)
 			args = f.python.relocateScript(args, script)
 			spec, err := f.spec(cmd.Context(), cmd.Flags(), s, args)
 			if err != nil {
 				return err
 			}
+			taken := f.fallbacksTaken(reads, s.Env, launch.ParseEnv(spec.Command.Env), spec.Secrets)
+			if err := fallbackError(taken); err != nil {
+				return err
+			}
 			if warning := sparkScriptWarning(args, spec.Command.Env); warning != "" {
 				warnf(cmd, "%s", warning)
 			}
-			build := func(ctx context.Context, c *cmdutil.Session) (model.JobSpec, error) {
-				command := &spec.Command
-				inCurrentDir := f.chdir == "" && command.Dir != ""
-				if inCurrentDir && dirIsOptional(ctx, c) {
-					command.Env = append(command.Env, trydir.Entry(command.Dir))
-					command.Dir = ""
-				}
-				return spec, nil
-			}
+			build := func(context.Context, *cmdutil.Session) (model.JobSpec, error) { return spec, nil }
 			return f.send(cmd, s, build)
 		},
 	}
@@ -161,7 +158,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
 	cmdutil.GroupFlags(cmd, "File and environment flags",
-		"env", "secret", "file", "chdir", "private-dir", "project", "include", "exclude", "requirements", "python")
+		"env", "unset-env", "secret", "file", "chdir", "private-dir", "project", "include", "exclude", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"retries", "retry-delay", "max-runtime", "kill-grace", "disconnect")
