@@ -84,8 +84,9 @@ a worker, and the first three also run a master.`,
 	}
 	cmd.Flags().StringVar(&spec.DNSName, "dns-name", "", dnsNameUsage)
 	cmd.Flags().StringVar(&spec.PythonIndex, "python-index", "", pythonIndexUsage+" (default: PyPI)")
-	cmd.Flags().StringVar(&spec.TimeZone, "time-zone", "",
-		"time `zone` of jobs and schedules, such as Europe/Berlin or UTC (default: this machine's)")
+	cmd.Flags().Func("time-zone",
+		"time `zone` of jobs and schedules, such as Europe/Berlin or UTC (default: this machine's)",
+		func(zone string) error { spec.TimeZone = zone; return nil })
 	cmd.Flags().IntVar(&spec.MasterCount, "master-count", 0,
 		"how many of the first hosts run a master (default: 3, or 1 with fewer hosts)")
 	cmd.Flags().BoolVar(&spec.Dedicated, "dedicated", false, "run no worker on the masters' hosts")
