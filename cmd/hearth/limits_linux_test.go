@@ -63,6 +63,7 @@ func TestCLI_RefusesInputPastALimitQuickly(t *testing.T) {
 		submit + "--project tables job.py":                  tooDeep,
 		submit + "script.py":                                tooDeep,
 		submit + "--project big --include big job.py":       "at most 256 KiB",
+		submit + "--project links job.py":                   "more than 200 paths",
 		submit + "huge.py":                                  "at most 16 MiB",
 		submit + "huge.ipynb":                               "at most 256 MiB",
 		"master --config loops.hcl":                         "loops",

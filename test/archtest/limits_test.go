@@ -50,6 +50,7 @@ func limits() []limit {
 		{"A data file of a project, without `--include`", inBytes, "cmd/internal/project.MaxFileBytes"},
 		{"Data in one directory of a project, without `--include`", inBytes, "cmd/internal/project.MaxDirBytes"},
 		{"Data files in one directory of a project, without `--include`", counted, "cmd/internal/project.maxDirFiles"},
+		{"Paths through symbolic links to one directory of a project", counted, "cmd/internal/project.maxLinkedPaths"},
 		{"A Python script", inBytes, "cmd/internal/requirements.MaxScriptBytes"},
 		{"A notebook, with its saved outputs", inBytes, "cmd/internal/project.MaxNotebookBytes"},
 		{"Requirements of a job, without comments", inBytes, "model.MaxRequirementsBytes"},

@@ -24,6 +24,10 @@ const (
 // maxVisited ends the walk through a directory that is evidently no project.
 const maxVisited = 10 * projectzip.MaxEntries
 
+// maxLinkedPaths bounds how often links lead into one directory. Each path gets a copy of it, and 22 directories with
+// two links each to the next have millions of paths.
+const maxLinkedPaths = 200
+
 // Entry is a file or directory of a project.
 type Entry struct {
 	Name string `json:"name"` // relative to the project; a directory's ends with a slash
@@ -83,7 +87,7 @@ func (r *Rules) List() (Listing, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := walker{Rules: r}
+	w := walker{Rules: r, linked: map[string]int{}}
 	err = w.walk(".", "", []fs.FileInfo{root})
 	if err := cmp.Or(r.Err(), err); err != nil {
 		return nil, err
@@ -104,6 +108,7 @@ type walker struct {
 	*Rules
 	entries Listing
 	visited int
+	linked  map[string]int // how often links have led into each directory, by its real path
 }
 
 // walk lists the contents of dir. inherited is set if dir is entered only for the sake of an included path. parents
@@ -129,11 +134,29 @@ func (w *walker) walk(dir string, inherited Reason, parents []fs.FileInfo) error
 		if !entry.IsDir() || entry.LeftOut != "" {
 			continue
 		}
+		if child.Type()&fs.ModeSymlink != 0 {
+			if err := w.countLink(name); err != nil {
+				return err
+			}
+		}
 		if err := w.walk(name, reason, append(parents, info)); err != nil {
 			return err
 		}
 	}
 	w.limitSize(dir, first)
+	return nil
+}
+
+func (w *walker) countLink(name string) error {
+	target, err := filepath.EvalSymlinks(filepath.Join(w.dir, name))
+	if err != nil {
+		return err
+	}
+	w.linked[target]++
+	if w.linked[target] > maxLinkedPaths {
+		return fmt.Errorf("more than %d paths lead to %s through symbolic links, and each would get a copy; "+
+			"remove some links, or list them in .gitignore", maxLinkedPaths, target)
+	}
 	return nil
 }
 

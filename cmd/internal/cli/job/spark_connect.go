@@ -161,6 +161,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 			if err := loadProperties(req.Properties, file); err != nil {
 				return wrapFlag("--properties-file", err)
 			}
+			warnOfFileSyntax(cmd, req.Properties)
 		}
 		for _, entry := range conf {
 			key, value, ok := sparkconf.SplitAssignment(entry)

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -180,8 +181,14 @@ func readSnapshot(path string) ([]byte, SnapshotView, error) {
 		return nil, SnapshotView{}, err
 	}
 	defer f.Close()
-	var data bytes.Buffer // a wrong file is refused after its first bytes
-	state, err := summary.Read(io.TeeReader(f, &data))
+	const magic = "HEARTHSN" // starts every snapshot
+	in := bufio.NewReader(f)
+	var rest io.Reader = in
+	if start, _ := in.Peek(len(magic)); string(start) != magic { // a wrong file may be huge
+		rest = io.LimitReader(in, int64(len(magic)))
+	}
+	var data bytes.Buffer
+	state, err := summary.Read(io.TeeReader(rest, &data))
 	if err != nil {
 		return nil, SnapshotView{}, fmt.Errorf("%s: %w", path, err)
 	}
