@@ -153,7 +153,7 @@ const (
 	// chosen the wrong one.
 	WhySparkRelease WhyCode = "SPARK_RELEASE"
 	// WhyEnding means terminating processes still hold the required resources. For a terminated Spark driver, it
-	// means that executors on other workers have not exited yet, so WhyStrandedOutput may follow.
+	// means that executors on other workers have not exited yet, so WhyTaskFailed may follow.
 	WhyEnding WhyCode = "ENDING"
 	// WhyStarting means the process is placed but not yet running.
 	WhyStarting WhyCode = "STARTING"
@@ -165,8 +165,6 @@ const (
 	WhyCrashing WhyCode = "CRASHING"
 	// WhyTaskFailed names a Spark executor in which a task failed, and its host.
 	WhyTaskFailed WhyCode = "TASK_FAILED"
-	// WhyStrandedOutput names a Spark executor that wrote output where its driver cannot see it, and its host.
-	WhyStrandedOutput WhyCode = "STRANDED_OUTPUT"
 	// WhyPortInUse names a fixed port on which processes could not listen, and how to avoid the conflict.
 	WhyPortInUse WhyCode = "PORT_IN_USE"
 	// WhyIdleCores means that finished work used less than half of the CPU time allocated to it.

@@ -27,7 +27,6 @@ import (
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/host"
 	"github.com/hearthd/hearth/workerd/launcher"
-	"github.com/hearthd/hearth/workerd/localoutput"
 	"github.com/hearthd/hearth/workerd/logship"
 	"github.com/hearthd/hearth/workerd/purge"
 	"github.com/hearthd/hearth/workerd/python"
@@ -88,7 +87,6 @@ type agent struct {
 	buildExits     sync.Map   // for each running Python build's key, a chan supervisor.Exit with capacity 1
 	stager         *launcher.Stager
 	localRoots     *diskspace.LocalRoots
-	localOutput    *localoutput.Finder
 	purger         *purge.Purger
 	masterDial     rpc.DialConfig  // for downloads of uploaded files
 	shuffle        *shuffleManager // may be nil

@@ -123,10 +123,6 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 				return
 			}
 		}
-		if a.table.Kind(ref) == model.KindSpark {
-			a.background.Go(func() { a.exitOfSparkExecutor(a.backgroundCtx, ref, ev.Entry) })
-			return
-		}
 		a.perform(a.table.Exited(ref, ev.Entry.Proc.PID, *ev.Entry.Exit))
 	case ev.Kind == supervisor.EventStuck:
 		a.table.Stuck(ref)

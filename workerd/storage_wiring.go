@@ -7,7 +7,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/launcher"
-	"github.com/hearthd/hearth/workerd/localoutput"
 	"github.com/hearthd/hearth/workerd/proclog"
 	"github.com/hearthd/hearth/workerd/purge"
 	"github.com/hearthd/hearth/workerd/python"
@@ -26,7 +25,6 @@ func (w *Worker) connectStorage(p *parts, a *agent, cleanup <-chan model.JobID) 
 	})
 	a.reclaim = p.cleaner.Reclaim
 	a.stager = launcher.NewStager(p.dir)
-	a.localOutput = localoutput.NewFinder(p.dir)
 	a.localRoots = p.localRoots
 
 	a.launcher.Temps = temps

@@ -94,39 +94,14 @@ func Visit(ctx context.Context, root Root, name string, visit func(*unix.Stat_t)
 	return err
 }
 
-// Find returns the first file below name for which match returns true, or "" if it finds none before ctx is done.
-// The result and the path that match gets are relative to name.
-func Find(ctx context.Context, root Root, name string, match func(string, *unix.Stat_t) bool) (found string) {
-	var parents []string // starts with name itself
-	_ = walker{
-		enter: func(_ int, base string, st *unix.Stat_t) error {
-			if isDir(st) || len(parents) == 0 {
-				return nil
-			}
-			if path := filepath.Join(filepath.Join(parents[1:]...), base); match(path, st) {
-				found = path
-			}
-			return nil
-		},
-		opened: func(base string) { parents = append(parents, base) },
-		leave: func(int, string, bool) error {
-			parents = parents[:len(parents)-1]
-			return nil
-		},
-		stop: func() bool { return found != "" || ctx.Err() != nil },
-	}.walk(root, name)
-	return found
-}
-
 func isDir(st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR }
 
 // walker visits a tree depth first with only one directory open. dir is the descriptor of the
 // directory that contains name.
 type walker struct {
-	enter  func(dir int, name string, st *unix.Stat_t) error
-	opened func(name string)                          // before a directory's contents; optional
-	leave  func(dir int, name string, top bool) error // after a directory's contents
-	stop   func() bool                                // ends the walk early; optional
+	enter func(dir int, name string, st *unix.Stat_t) error
+	leave func(dir int, name string, top bool) error // after a directory's contents
+	stop  func() bool                                // ends the walk early; optional
 	// foreign follows enter for a directory that the walk skips; optional.
 	foreign func(dir int, name string, st *unix.Stat_t) error
 }
@@ -164,9 +139,6 @@ func (w walker) walk(root Root, top string) (first error) {
 			if child != nil {
 				_ = dir.Close()
 				dir, path = child, append(path, next)
-				if w.opened != nil {
-					w.opened(next.name)
-				}
 			}
 		case len(path) == 1:
 			return first

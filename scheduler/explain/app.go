@@ -69,7 +69,7 @@ func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 		out.Remedy = x.remedy(a, reasons)
 	} else if a.Spec.Kind == model.KindSpark {
-		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
+		reasons = slices.Concat(reasons, x.appFailures(a))
 	}
 	return finish(out, append(reasons, x.borrowedMemory(a)...))
 }

@@ -544,7 +544,7 @@ func TestExplain_CoversAllCodes(t *testing.T) {
 	}
 	s, a := sparkState()
 	a.State, a.ExitCode = model.JobFinished, model.ExitUnknown
-	a.Finished = []*model.Executor{{Cause: model.CauseApp, Reason: diagnose.PortInUse}, {ReasonCode: model.ReasonTaskFailed, Reason: diagnose.StrandedOutput}}
+	a.Finished = []*model.Executor{{Cause: model.CauseApp, Reason: diagnose.PortInUse}, {ReasonCode: model.ReasonTaskFailed}}
 	a.Footprint.MaxBorrowedMiB = 1 << 20
 	s.history = map[model.JobID]*model.HistoryRecord{a.ID: idleRecord()}
 	for _, r := range New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(a).Reasons {

@@ -17,10 +17,10 @@ import (
 // the last.
 func (x *Explainer) terminated(j *model.Job) []api.WhyReason {
 	if !j.IsDriver() {
-		return slices.Concat(x.strandedOutput(j), x.portInUse(j), x.appFailures(j), x.resourceUse(j))
+		return slices.Concat(x.portInUse(j), x.appFailures(j), x.resourceUse(j))
 	}
 	apps := x.appsOfAttempt(j)
-	return slices.Concat(x.strandedOutput(apps...), x.portInUse(j), x.portInUse(apps...),
+	return slices.Concat(x.portInUse(j), x.portInUse(apps...),
 		x.attemptOutcome(j, apps), x.endingExecutors(j, apps))
 }
 

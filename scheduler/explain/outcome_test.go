@@ -200,34 +200,17 @@ func TestOutcome_IdleCores(t *testing.T) {
 	}
 }
 
-func TestOutcome_NamesStrandedOutput(t *testing.T) {
+func TestOutcome_SaysThatExecutorsAreStillStopping(t *testing.T) {
 	s := newState()
-	w := s.worker("w2", 4, 8192, 0)
-	w.Offer.Name, w.Offer.Hostname = "w2", "node2"
+	s.worker("w2", 4, 8192, 0)
 	a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
 	a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt, d.Attempt, d.Worker = model.KindSpark, d.ID, 1, 1, "w1"
-	reason := "exit code 0; it " + diagnose.Stranded("/tmp/out").String()
-	for id := range model.ExecutorID(2) {
-		a.Finished = append(a.Finished, &model.Executor{Job: a.ID, ID: id, Worker: "w2", Cause: model.CauseClean, Reason: reason})
-	}
 	s.run(a, "w2", 1, model.ExecutorRunning)
-	const stranded = `executor 0 on w2 \(host node2\) wrote output that its driver cannot see; [^;]*: /tmp/out; see [^;]*`
-	want := func(role model.Role, forApp, forDriver string) {
-		t.Helper()
-		x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
-		wantMatch := func(why api.Why, pattern string) {
-			if got := join(why.Reasons); !regexp.MustCompile(pattern).MatchString(got) {
-				t.Errorf("%s, which is %s, for the %s: got %q, want %q", why.ID, why.State, role, got, pattern)
-			}
-		}
-		wantMatch(x.Job(a), forApp)
-		wantMatch(x.Job(d), forDriver)
-	}
-	d.State = model.JobRunning
-	want(model.RoleOperator, stranded+"$", stranded+"$")
 	a.State, d.State = model.JobFinished, model.JobFinished
-	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; 1 executor is still stopping on other workers")
-	want(model.RoleSubmitter, "^$", "^1 executor is still stopping on other workers")
+	const want = "1 executor is still stopping on other workers"
+	if got := join(New(s, Options{}).Job(d).Reasons); !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestCrashes_ExplainsAServiceWhetherItRunsOrWaits(t *testing.T) {

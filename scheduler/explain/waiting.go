@@ -226,7 +226,6 @@ func generalSummaries() map[api.WhyCode]string {
 		api.WhyFirstFailure:      "a process has failed",
 		api.WhyCrashing:          "keeps crashing",
 		api.WhyTaskFailed:        "a Spark task has failed",
-		api.WhyStrandedOutput:    "output is left on a worker",
 		api.WhyPortInUse:         "its port is in use",
 		api.WhyIdleCores:         "left most cores idle",
 		api.WhyBorrowedMemory:    "uses more than its memory",

@@ -73,7 +73,6 @@ var whyCodes = map[api.WhyCode]blocking{
 	api.WhyCrashing:          blocksNothing,
 	api.WhyTaskFailed:        blocksNothing,
 	api.WhyPortInUse:         blocksNothing,
-	api.WhyStrandedOutput:    blocksNothing,
 	api.WhyIdleCores:         blocksNothing,
 	api.WhyBorrowedMemory:    blocksNothing,
 }

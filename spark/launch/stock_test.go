@@ -82,7 +82,7 @@ func TestStock_WorkerDefaultWithdrawsTheLeadersChoices(t *testing.T) {
 	}
 }
 
-func TestProcess_FileHooksOnlyInClusterMode(t *testing.T) {
+func TestProcess_FileHooksInBothDeployModes(t *testing.T) {
 	for driver, want := range map[model.JobID]string{"": "codecs,files", "driver-1": "codecs,files"} {
 		p, err := testInstallation().Process(executorRequest(driver), Node{}, testPaths())
 		if err != nil {

@@ -18,17 +18,15 @@ import (
 // listens at addr, on this host. It commits the files that executors write, and finds none in another directory.
 //
 // This reveals nothing new: any job can see an entry of the host's /tmp by choosing it as its working directory.
-// It returns false if it cannot tell what the driver sees.
-func ShareDriversTemps(req *supervisor.StartRequest, addr netip.AddrPort) bool {
+// It changes nothing if it cannot tell what the driver sees.
+func ShareDriversTemps(req *supervisor.StartRequest, addr netip.AddrPort) {
 	if req.RunAs == nil || req.RunAs.Mounts.Tmp == "" {
-		return true
+		return
 	}
 	driverMounts := proc.ListenerMounts(addr)
-	if driverMounts == nil {
-		return false
+	if driverMounts != nil {
+		matchDriverMounts(&req.RunAs.Mounts, driverMounts)
 	}
-	matchDriverMounts(&req.RunAs.Mounts, driverMounts)
-	return true
 }
 
 // matchDriverMounts makes m show the host's /tmp if the driver has no sandbox. Otherwise the owner's /tmp stays, with

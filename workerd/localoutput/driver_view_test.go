@@ -49,7 +49,8 @@ func TestShareDriversTemps_IgnoresAmbiguousPort(t *testing.T) {
 	}
 	defer impostor.Close()
 	req := supervisor.StartRequest{RunAs: &supervisor.User{Mounts: shim.Mounts{Tmp: "/own/tmp"}}}
-	if shared := ShareDriversTemps(&req, addr); shared || req.RunAs.Mounts.Tmp != "/own/tmp" {
-		t.Errorf("got %+v, want the owner's /tmp, and to be told", req.RunAs.Mounts)
+	ShareDriversTemps(&req, addr)
+	if req.RunAs.Mounts.Tmp != "/own/tmp" {
+		t.Errorf("got %+v, want the owner's /tmp", req.RunAs.Mounts)
 	}
 }

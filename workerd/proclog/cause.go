@@ -57,14 +57,14 @@ func (d Diagnoser) TaskCause(ref model.ExecutorRef) diagnose.Finding {
 	if err != nil {
 		return diagnose.Finding{}
 	}
-	return d.forMasters(ref, rel, diagnose.LastTask(Tail(d.Dir, filepath.Join(rel, "stderr"), JVMTailBytes)))
+	return d.forMasters(ref, rel, diagnose.LastTask(Tail(d.Dir, filepath.Join(rel, "stderr"), jvmTailBytes)))
 }
 
-// JVMTailBytes holds the stack traces of all attempts of a task.
-const JVMTailBytes = 128 << 10
+// jvmTailBytes holds the stack traces of all attempts of a task.
+const jvmTailBytes = 128 << 10
 
 // JVMTails returns the ends of the logs in dir, which is relative to the work directory.
-func JVMTails(w jobfile.Tree, dir string) diagnose.Logs { return tails(w, dir, JVMTailBytes) }
+func JVMTails(w jobfile.Tree, dir string) diagnose.Logs { return tails(w, dir, jvmTailBytes) }
 
 func tails(w jobfile.Tree, dir string, n int64) diagnose.Logs {
 	stdout, stderr := filepath.Join(dir, "stdout"), filepath.Join(dir, "stderr")
@@ -77,9 +77,9 @@ func tails(w jobfile.Tree, dir string, n int64) diagnose.Logs {
 	return logs
 }
 
-// Sanitize makes f safe for the masters to store. For a process with secrets, it drops all that comes from the
+// sanitize makes f safe for the masters to store. For a process with secrets, it drops all that comes from the
 // output. Masking the values would miss those that are encoded, truncated, or passed on by a driver.
-func Sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnose.Finding {
+func sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnose.Finding {
 	if hasSecrets(w, ref) {
 		f.Host, f.Quote = "", ""
 	}
@@ -87,10 +87,10 @@ func Sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnos
 	return f
 }
 
-// forMasters is Sanitize for the error of the process in dir. A quote that it drops stays beside the logs, where
+// forMasters is sanitize for the error of the process in dir. A quote that it drops stays beside the logs, where
 // those who may read the logs can get it as api.LogWithheldError.
 func (d Diagnoser) forMasters(ref model.ExecutorRef, dir string, f diagnose.Finding) diagnose.Finding {
-	safe, quote := Sanitize(d.Dir, ref, f), jobfile.SanitizeLine(f.Quote)
+	safe, quote := sanitize(d.Dir, ref, f), jobfile.SanitizeLine(f.Quote)
 	if safe.Quote == quote {
 		return safe
 	}

@@ -66,7 +66,6 @@ type executor struct {
 	stopIfIsolated bool   // see Isolated
 	owner          string // the authenticated user, or empty
 	generation     int64  // of the latest removal of a user named owner, or 0; see Purge
-	exitNote       string // see NoteExit
 }
 
 // launchRecord returns the journal record that restores the executor.
@@ -365,25 +364,7 @@ func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effe
 	if found.InTask && r.ReasonCode == "" {
 		r.ReasonCode = model.ReasonTaskFailed
 	}
-	if e.exitNote != "" {
-		r.Reason = clipReason(r.Reason + "; it " + e.exitNote)
-	}
 	return t.finish(e, r)
-}
-
-// NoteExit makes Exited end the reason with what the process has done, such as "wrote output". note may be empty.
-func (t *Table) NoteExit(ref model.ExecutorRef, note string) {
-	if e := t.execs[ref]; e != nil {
-		e.exitNote = note
-	}
-}
-
-// Kind returns the kind of ref's job, or "" if ref is unknown.
-func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
-	if e := t.execs[ref]; e != nil {
-		return e.kind
-	}
-	return ""
 }
 
 // sparkCause diagnoses a Spark executor or driver that has failed, from its log and its exit code. If the worker

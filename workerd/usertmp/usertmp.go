@@ -208,12 +208,6 @@ func (s *Store) tidyIdle() error {
 	return errors.Join(errs...)
 }
 
-// EntryOf returns the name of the entry of workdir.UserTempsDir that a launch uses, if it has a sandbox.
-func EntryOf(root dirtree.Root, id workdir.LaunchID) (name string, found bool) {
-	name, err := root.Readlink(filepath.Join(id.TempDir(), launchLink))
-	return name, err == nil
-}
-
 // WithDirsOf calls f with all of an owner's entries, relative to the work directory. Launches wait meanwhile.
 func (s *Store) WithDirsOf(owner string, f func(dirs []string) error) error {
 	s.mu.Lock()

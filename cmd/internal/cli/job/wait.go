@@ -59,7 +59,7 @@ Meanwhile, stderr shows the job's progress, or why it is waiting.
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
 		restoreQuotes(ctx, c, job.ID, &job.Reason)
-		warnOfStrandedOutput(ctx, c, s.Err, progressOf(job))
+		awaitExecutorExits(ctx, c, progressOf(job))
 		printLeftFiles(ctx, c, s.Err, job)
 		if out.Format == cmdutil.FormatJSON {
 			if err := cmdutil.PrintJSON(s.Out, job); err != nil {

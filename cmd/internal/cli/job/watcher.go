@@ -166,7 +166,7 @@ func attend(
 		return waitAborted(err, wait, f.cluster.Timeout, id)
 	}
 	p := progressOf(v)
-	warnOfStrandedOutput(ctx, c, s.Err, p)
+	awaitExecutorExits(ctx, c, p)
 	if wait || f.out.Format == cmdutil.FormatJSON {
 		v = wholeJob(ctx, c, v)
 		restoreQuotes(ctx, c, v.ID, &v.Reason)
