@@ -119,5 +119,6 @@ func (c scheduleChecker) directoryProblem(key model.JobKey, dir string) string {
 	if dir == "" || c.directories == nil || !(*c.directories)[directoryRequest(c.v, key, dir)].missing {
 		return ""
 	}
-	return fmt.Sprintf("no worker can enter its directory %.200q; submit it again with --project . or --private-dir", dir)
+	return fmt.Sprintf("no worker can enter its directory %.200q; submit it again with --project . or --private-dir",
+		dir)
 }

@@ -27,8 +27,9 @@ const (
 var (
 	zoneOption = regexp.MustCompile(regexp.QuoteMeta(ZoneOption) + `["']?([^\s"']+)`)
 	// onlyJavaKnows matches Java's abbreviations and offsets, and the references that Spark expands.
-	onlyJavaKnows = regexp.MustCompile(`^(AC|AE|AG|AR|AS|BE|BS|CA|CN|CS|CT|EA|EC|IE|IS|JS|MI|NE|NS|PL|PN|PR|PS|SS|VS)T$` +
-		`|^GMT[+-]\d\d?(:?\d\d)?$|\$\{`)
+	onlyJavaKnows = regexp.MustCompile(
+		`^(AC|AE|AG|AR|AS|BE|BS|CA|CN|CS|CT|EA|EC|IE|IS|JS|MI|NE|NS|PL|PN|PR|PS|SS|VS)T$` +
+			`|^GMT[+-]\d\d?(:?\d\d)?$|\$\{`)
 )
 
 // ReportDriverZone makes the executors follow the time zone of a driver whose zone is not known in advance.

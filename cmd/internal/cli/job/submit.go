@@ -158,7 +158,8 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
 	cmdutil.GroupFlags(cmd, "File and environment flags",
-		"env", "unset-env", "secret", "file", "chdir", "private-dir", "project", "include", "exclude", "requirements", "python")
+		"env", "unset-env", "secret", "file", "chdir", "private-dir",
+		"project", "include", "exclude", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"retries", "retry-delay", "max-runtime", "kill-grace", "disconnect")
