@@ -4,6 +4,7 @@ package masters
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -15,7 +16,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -67,6 +67,7 @@ func newSignOnCluster(t *testing.T, binary string) signOnCluster {
 	provider.Issuer, c.caFile = "https://"+listener.Addr().String(), caFile
 
 	secretFile, confFile, keyRing := filepath.Join(dir, "secret"), filepath.Join(dir, "master.hcl"), filepath.Join(dir, "secrets.key")
+	sparkSecret := filepath.Join(dir, "spark.secret")
 	conf := fmt.Sprintf(`oidc {
 		issuer = %q
 		client_id = %q
@@ -75,14 +76,14 @@ func newSignOnCluster(t *testing.T, binary string) signOnCluster {
 		roles = { "staff" = "submitter" }
 		groups = { "analysts" = "analysts" }
 	}`, provider.Issuer, testidp.ClientID, secretFile, caFile)
-	for path, text := range map[string]string{secretFile: testidp.ClientSecret, confFile: conf} {
+	for path, text := range map[string]string{secretFile: testidp.ClientSecret, sparkSecret: rand.Text(), confFile: conf} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c.must("", "operator", "secrets", "keygen", keyRing)
 	for _, m := range slices.Clone(c.Masters) {
-		c.RestartWith(t, m, "--config", confFile, e2e.Key("secrets.key_file", keyRing))
+		c.RestartWith(t, m, "--config", confFile, "--spark-secret-file", sparkSecret, e2e.Key("secrets.key_file", keyRing))
 	}
 	e2e.NewMonitor(t).AwaitHealthy(t, c.Cluster)
 	return c
@@ -167,9 +168,9 @@ func (c signOnCluster) takeOver() {
 			return err == nil
 		}
 		m = c.LaunchOnSamePorts(t, m)
-		for began := time.Now(); e2e.ReadText(t, identity) == before && !converted(); { // a pause would miss the moment
-			if time.Since(began) > e2e.LeaderWithin {
-				t.Fatalf("%s has not converted its directory", m.Name)
+		for e2e.ReadText(t, identity) == before && !converted() { // a pause would miss the moment
+			if !m.Proc.Alive() {
+				t.Fatalf("%s has exited without converting its directory", m.Name)
 			}
 		}
 		m.Proc.Kill9(t)
