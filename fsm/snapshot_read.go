@@ -46,13 +46,20 @@ func snapshotErrorf(format string, args ...any) error {
 // verifies a state before it writes it, so an intact file that fails any other check follows other rules.
 func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	fr := &frameReader{r: bufio.NewReaderSize(r, 64<<10), sum: sha256.New()}
+	magic, err := fr.raw(len(snapshotMagic))
+	if err != nil {
+		return nil, err
+	}
+	if string(magic) != snapshotMagic {
+		return nil, snapshotErrorf("missing magic bytes %q", snapshotMagic)
+	}
 	s, err := readFrames(fr, batch)
 	if !errors.Is(err, ErrSnapshot) {
 		return s, err
 	}
 	cause := strings.TrimPrefix(err.Error(), ErrSnapshot.Error()+": ")
 	if !fr.intact() {
-		return nil, snapshotErrorf("the file is corrupt or is not a snapshot: %s", cause)
+		return nil, snapshotErrorf("the file is corrupt: %s", cause)
 	}
 	return nil, snapshotErrorf("its checksum is valid, but it was %w (%s); %s", ErrVersion, cause, runThatVersion)
 }
@@ -62,13 +69,6 @@ const runThatVersion = "use the version that wrote it. This version reads the da
 	"back to commit 1b76cdd1"
 
 func readFrames(fr *frameReader, batch uint64) (*state, error) {
-	magic, err := fr.raw(len(snapshotMagic))
-	if err != nil {
-		return nil, err
-	}
-	if string(magic) != snapshotMagic {
-		return nil, snapshotErrorf("missing magic bytes %q", snapshotMagic)
-	}
 	var head replogv1.SnapshotHeader
 	if err := fr.expect(frameHeader, &head); err != nil {
 		return nil, err
