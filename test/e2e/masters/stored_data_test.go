@@ -137,16 +137,33 @@ func (c signOnCluster) records() map[string]any {
 // wantRecords ignores clocks, wording, and the fields and list items that got has in addition.
 func wantRecords(t *testing.T, got, want map[string]any) {
 	t.Helper()
-	added := cmp.FilterPath(func(p cmp.Path) bool {
-		old, _ := p.Last().Values()
-		return !old.IsValid()
-	}, cmp.Ignore())
 	changing := cmpopts.IgnoreMapEntries(func(key string, _ any) bool {
 		return slices.Contains([]string{"staleness", "index", "reason", "wait", "used", "footprint", "expires_in_ms"}, key)
 	})
-	if diff := cmp.Diff(want, got, added, changing); diff != "" {
+	if diff := cmp.Diff(any(want), withoutAdditions(got, want), changing); diff != "" {
 		t.Errorf("records differ (-before +after):\n%s", diff)
 	}
+}
+
+func withoutAdditions(got, want any) any {
+	switch got := got.(type) {
+	case map[string]any:
+		old, _ := want.(map[string]any)
+		for key := range got {
+			got[key] = withoutAdditions(got[key], old[key])
+			if _, existed := old[key]; !existed {
+				delete(got, key)
+			}
+		}
+	case []any:
+		old, _ := want.([]any)
+		got = got[:min(len(got), len(old))]
+		for i := range got {
+			got[i] = withoutAdditions(got[i], old[i])
+		}
+		return got
+	}
+	return got
 }
 
 // takeOver stops all daemons, and starts the binary under test on their directories. It kills the first start of
