@@ -136,7 +136,7 @@ func TestSpec_ReadsReplaceAndNotify(t *testing.T) {
 	for property, want := range map[string]string{
 		ReplaceProperty + "=true":             "needs a name",
 		NotifyProperty + "=oncall":            "needs a name",
-		ReplaceProperty + "=maybe":              "must be true or false",
+		ReplaceProperty + "=maybe":            "must be true or false",
 		"spark.hearth.driver.schedule=@daily": "hearth spark submit --schedule",
 	} {
 		if _, err := jar(property).Spec([]string{"m1:7077"}); !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), want) {
@@ -211,7 +211,7 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 		`spark.driver.cores="1.5"`:         jar("spark.driver.cores=1.5"),
 		`spark.driver.memory="lots"`:       jar("spark.driver.memory=lots"),
 		"must be between 0 and 63":         jar("spark.hearth.driver.retries=64"),
-		`spark.driver.supervise="maybe"`:     jar("spark.driver.supervise=maybe"),
+		`spark.driver.supervise="maybe"`:   jar("spark.driver.supervise=maybe"),
 		`gpu.amount="-1"`:                  jar("spark.driver.resource.gpu.amount=-1"),
 		`HEARTH_SPARK_VERSION="new"`:       jar(VersionProperty + "=new"),
 		`driver.disconnect="once"`:         jar(DisconnectProperty + "=once"),

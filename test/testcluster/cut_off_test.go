@@ -45,7 +45,9 @@ func newTokenUser(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, n
 		t.Fatal(err)
 	}
 	// A client sends a token in plaintext only to its own host.
-	dial := func(ctx context.Context, _ string) (net.Conn, error) { return c.Net.Host("client").Dial(ctx, m.GRPCAddr()) }
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		return c.Net.Host("client").Dial(ctx, m.GRPCAddr())
+	}
 	conn, err := rpc.Dial("127.0.0.1:7070", rpc.DialConfig{Dial: dial, Token: secret})
 	if err != nil {
 		t.Fatal(err)
