@@ -45,7 +45,7 @@ public final class FileServer implements DriverPlugin {
   private RawLocalFileSystem hadoop;
   private ChangedFiles changes;
 
-  /** In client mode, the server has only the datasets that SharedDisks has accepted. */
+  /** In client mode it serves nothing, because executors may have fewer rights than the driver. */
   private final boolean clusterMode;
 
   public FileServer(boolean clusterMode) {
@@ -97,8 +97,11 @@ public final class FileServer implements DriverPlugin {
 
   /** Follows the links that the job has made, as the driver would, except to Hearth's files. */
   private File resolve(String name) throws IOException {
+    if (!clusterMode) {
+      throw new IOException("a driver in client mode serves no files");
+    }
     File file = (name + "/").startsWith("./") ? new File(DIR, name) : asInProgram(name);
-    boolean isServed = name.startsWith("/") ? SharedDisks.isAccepted(name) : clusterMode;
+    boolean isServed = !name.startsWith("/") || SharedDisks.isAccepted(name);
     if (!isServed || ("/" + name + "/").contains("/../") || isPrivate(file)) {
       throw new IOException(file + " is not among the job's files");
     }

@@ -11,6 +11,8 @@ import java.util.UUID;
  * that, because an NFS server has a local disk, and two sandboxes on one host have their own /tmp.
  */
 final class Marker implements AutoCloseable {
+  private static final String PREFIX = ".hearth-marker-";
+
   final File file;
 
   /** Creates the marker in a directory, or else in the nearest of its parents that exists. */
@@ -19,7 +21,7 @@ final class Marker implements AutoCloseable {
     while (existing.getParentFile() != null && !existing.isDirectory()) {
       existing = existing.getParentFile();
     }
-    file = new File(existing, ".hearth-marker-" + UUID.randomUUID());
+    file = new File(existing, PREFIX + UUID.randomUUID());
     Files.createFile(file.toPath());
   }
 
@@ -31,6 +33,9 @@ final class Marker implements AutoCloseable {
   /** Reports whether this process sees the marker of another process. */
   static boolean isVisible(String path) {
     File file = new File(path);
+    if (!file.getName().startsWith(PREFIX)) { // the peer must not learn of other files
+      return false;
+    }
     if (file.exists()) {
       return true;
     }

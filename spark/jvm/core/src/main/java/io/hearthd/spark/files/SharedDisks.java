@@ -30,8 +30,8 @@ import scala.reflect.ClassTag$;
  *
  * <p>Before the driver deletes or creates anything, it asks every executor to find a Marker in the
  * dataset's directory. An executor that starts after that check comes too late to refuse, because
- * the old data may be gone. So that executor gets the list of accepted datasets, and reaches those
- * that it does not see through FileServer.
+ * the old data may be gone. So in cluster mode, that executor gets the list of accepted datasets,
+ * and reaches those that it does not see through FileServer. In client mode its tasks fail.
  */
 public final class SharedDisks extends SparkListener implements DriverPlugin {
   /** The key, in the executors' configuration, of the driver's temporary directory. */
@@ -125,7 +125,7 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
   /** Shares its lock with accept, so an executor is either asked about a dataset or told of it. */
   private synchronized String[] join(String id, String host, RpcEndpointRef endpoint) {
     executors.put(id, new Executor(host, endpoint));
-    return accepted.toArray();
+    return clusterMode ? accepted.toArray() : new String[0];
   }
 
   /** Returns the executors that must be asked about the dataset. */

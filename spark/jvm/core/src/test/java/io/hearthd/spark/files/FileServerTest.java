@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.File;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import org.junit.jupiter.api.Test;
@@ -28,6 +29,16 @@ class FileServerTest {
   void refusesPathOutsideTheJobsFiles(String name) {
     String message = assertInstanceOf(IOException.class, ask("exists", name)).getMessage();
     assertTrue(message.endsWith(" is not among the job's files"), message);
+  }
+
+  @Test
+  void tellsNothingOfTheDiskInClientMode() {
+    String pom = new File("pom.xml").getAbsolutePath();
+    for (String name : new String[] {"./pom.xml", pom}) {
+      Object[] request = {"exists", name, new Object[0]};
+      assertInstanceOf(IOException.class, new FileServer(false).receive(request));
+    }
+    assertEquals(false, new SharedDisks(false).receive(new Object[] {"sees", pom}));
   }
 
   @Test
