@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/internal/portprobe"
@@ -20,6 +21,9 @@ import (
 // maxHeartbeatWait bounds the wait for a heartbeat of the registered worker. It leaves time for the probes within the
 // 8 seconds that the newcomer waits for its Welcome.
 const maxHeartbeatWait = 3 * time.Second
+
+// maxKnownCopies bounds the hosts that the leader remembers as copies of one worker.
+const maxKnownCopies = 64
 
 // samePlace reports whether hello has the address and the boot of w, which two running processes cannot share.
 func samePlace(hello *wire.WorkerHello, w *model.Worker) bool {
@@ -158,7 +162,9 @@ func (m *Manager) refuseCopy(hello *wire.WorkerHello, w *model.Worker) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.workerStateLocked(w.ID)
-	s.copyHost = model.SparkHost(hello.Offer.GRPCAddr)
+	if host := model.SparkHost(hello.Offer.GRPCAddr); !slices.Contains(s.copyHosts, host) {
+		s.copyHosts = append(s.copyHosts[max(0, len(s.copyHosts)-maxKnownCopies+1):], host)
+	}
 	if time.Since(s.copyLogged) > repeatedWarning {
 		s.copyLogged = time.Now()
 		m.Log.Warn("refused a copy of a running worker; give the copy an empty data directory and its own certificate",
@@ -173,7 +179,7 @@ func (m *Manager) refuseCopy(hello *wire.WorkerHello, w *model.Worker) error {
 func (m *Manager) isKnownCopy(hello *wire.WorkerHello) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.workerStateLocked(hello.Worker).copyHost == model.SparkHost(hello.Offer.GRPCAddr)
+	return slices.Contains(m.workerStateLocked(hello.Worker).copyHosts, model.SparkHost(hello.Offer.GRPCAddr))
 }
 
 func errUndecided(w *model.Worker) error {

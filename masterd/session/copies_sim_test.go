@@ -42,10 +42,14 @@ func TestSimCopy_IsRefusedWhileTheOriginalLives(t *testing.T) {
 		}
 		check("beside a copy")
 
+		second := c.CloneWorker(original, "second-clone")
+		check("beside two copies")
 		c.HandOver(original, 5*time.Minute)
 		time.Sleep(time.Minute)
 		c.RestartWorker(original)
 		check("after a slow planned restart")
+		c.StopWorker(second)
+		c.DropWorker(second)
 
 		// The copy reaches the new leader first.
 		old := c.AwaitLeader(testTimeout)

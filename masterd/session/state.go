@@ -28,7 +28,7 @@ type workerState struct {
 	excludedUntil time.Time     // no placements before this time
 	warned        time.Time     // last warning that Serf and heartbeats disagree
 	copyLogged    time.Time     // last warning about a copy of this worker
-	copyHost      string        // of the last copy that was refused
+	copyHosts     []string      // of the copies that were refused, up to maxKnownCopies
 	probed        time.Duration // when it last accepted a dial-back
 	probeFailed   time.Duration // when a dial-back last failed to connect
 	probeFailures int           // since the last successful dial-back
