@@ -65,7 +65,7 @@ def test_none_accepts_the_fallback_of_a_variable(tmp_path, monkeypatch):
     script = tmp_path / "target.py"
     script.write_text('import os\nprint(os.environ.get("TARGET", "production"))\n')
     monkeypatch.setenv("TARGET", "staging")
-    with pytest.raises(hearth_spark.HearthError, match='env={"TARGET": None}'):
+    with pytest.raises(hearth_spark.HearthError, match=re.escape('env={"TARGET": None}')):
         hearth_spark.submit(script)
     job = hearth_spark.submit(script, env={"TARGET": None})
     assert "TARGET" not in str(_cli.call("job show", "--submission", job.id)["env"])

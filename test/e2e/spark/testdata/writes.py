@@ -6,6 +6,8 @@ usage: writes.py local|scheduled|manual|client SHARED_DIR
 Delta Lake is tested if the properties name it.
 """
 
+from __future__ import annotations
+
 import json
 import os
 import shutil
@@ -88,27 +90,39 @@ def presuming(run: int) -> dict[str, Case]:
     cases: dict[str, Case] = {
         "append": lambda: loop("history"),
         "append to what was sent": lambda: (rows().write.mode("append").csv("sent"), spark.read.csv("sent").count())[1],
-        "ignore": lambda: (rows(run).write.mode("ignore").parquet("first"), spark.read.parquet("first").first().day - run)[1],
+        "ignore": lambda: (
+            rows(run).write.mode("ignore").parquet("first"),
+            spark.read.parquet("first").first().day - run,
+        )[1],
         "dynamic overwrite": lambda: (dynamic(rows(run)).partitionBy("day").parquet("days"), count("days"))[1],
-        "IF NOT EXISTS": lambda: table("revenue", f"{create} revenue (a INT) USING parquet", "INSERT INTO revenue VALUES (42)"),
+        "IF NOT EXISTS": lambda: table(
+            "revenue", f"{create} revenue (a INT) USING parquet", "INSERT INTO revenue VALUES (42)"
+        ),
         "IF NOT EXISTS AS": lambda: table("c", f"{create} c USING parquet AS SELECT * FROM range({run})") - run,
         "saveAsTable": lambda: (rows().write.mode("append").saveAsTable("saved"), table("saved"))[1],
         "static overwrite": lambda: table(
             "parts",
             "DROP TABLE IF EXISTS parts",
-            f"CREATE TABLE parts (a INT, day INT) USING parquet PARTITIONED BY (day) LOCATION '{os.getcwd()}/parts'",
+            f"CREATE TABLE parts (a INT, day INT) USING parquet PARTITIONED BY (day) LOCATION '{Path.cwd()}/parts'",
             f"INSERT OVERWRITE parts PARTITION (day={run}) VALUES (1)",
             "MSCK REPAIR TABLE parts",
         ),
     }
     if HAS_DELTA:
-        delta = lambda path: spark.read.format("delta").load(path).count()
-        replace = lambda: rows(run).write.format("delta").mode("overwrite").option("replaceWhere", f"day = {run}")
+
+        def delta(path):
+            return spark.read.format("delta").load(path).count()
+
+        def replace():
+            return rows(run).write.format("delta").mode("overwrite").option("replaceWhere", f"day = {run}")
+
         cases |= {
             "Delta append": lambda: (rows().write.format("delta").mode("append").save("delta"), delta("delta"))[1],
             "Delta replaceWhere": lambda: (replace().save("replaced"), delta("replaced"))[1],
             "Delta IF NOT EXISTS": lambda: table("d", f"{create} d (a INT) USING delta", "INSERT INTO d VALUES (1)"),
-            "Delta saveAsTable": lambda: (rows().write.format("delta").mode("append").saveAsTable("ds"), table("ds"))[1],
+            "Delta saveAsTable": lambda: (rows().write.format("delta").mode("append").saveAsTable("ds"), table("ds"))[
+                1
+            ],
         }
     return cases
 
@@ -123,7 +137,10 @@ def self_contained() -> dict[str, Case]:
         "below a deleted directory": lambda: (shutil.rmtree("t", ignore_errors=True), loop("t/below"))[1],
         "dynamic without partitions": lambda: (dynamic(rows()).parquet("whole"), count("whole"))[1],
         "scratch table": lambda: table(
-            "s", "DROP TABLE IF EXISTS s", "CREATE TABLE IF NOT EXISTS s (a INT) USING parquet", "INSERT INTO s VALUES (1)"
+            "s",
+            "DROP TABLE IF EXISTS s",
+            "CREATE TABLE IF NOT EXISTS s (a INT) USING parquet",
+            "INSERT INTO s VALUES (1)",
         ),
         "overwritten table": lambda: (
             dynamic(rows()).partitionBy("day").saveAsTable("o"),
@@ -137,7 +154,9 @@ def self_contained() -> dict[str, Case]:
         "stream without a checkpoint": unnamed_stream,
     }
     if HAS_DELTA:
-        cases["Delta scratch table"] = lambda: table("e", "CREATE OR REPLACE TABLE e (a INT) USING delta", "INSERT INTO e VALUES (1)")
+        cases["Delta scratch table"] = lambda: table(
+            "e", "CREATE OR REPLACE TABLE e (a INT) USING delta", "INSERT INTO e VALUES (1)"
+        )
     return cases
 
 
@@ -146,13 +165,20 @@ def lasting() -> dict[str, Case]:
     create = f"CREATE TABLE IF NOT EXISTS kept (a INT) USING parquet LOCATION '{LASTING}/kept'"
     return {
         "lasting append": lambda: loop(f"{LASTING}/history"),
-        "lasting table": lambda: (os.makedirs(LASTING / "kept", exist_ok=True), table("kept", create, "INSERT INTO kept VALUES (1)"))[1],
+        "lasting table": lambda: (
+            (LASTING / "kept").mkdir(parents=True, exist_ok=True),
+            table("kept", create, "INSERT INTO kept VALUES (1)"),
+        )[1],
         "lasting stream": lambda: stream(LASTING / "checkpoint", LASTING / "streamed"),
     }
 
 
 def files(top: object) -> set[Path]:
-    return {path for path in Path(str(top)).rglob("*") if path.is_file() and "/.hearth" not in f"/{path}" and path.name not in ("stdout", "stderr")}
+    return {
+        path
+        for path in Path(str(top)).rglob("*")
+        if path.is_file() and "/.hearth" not in f"/{path}" and path.name not in ("stdout", "stderr")
+    }
 
 
 def want_refused(name: str, case: Case, *texts: str, watched: object = ".") -> None:
@@ -160,9 +186,10 @@ def want_refused(name: str, case: Case, *texts: str, watched: object = ".") -> N
     try:
         got = case()
     except Exception as error:
-        assert all(text in str(error) for text in texts), f"{name}: want {texts}, got {error}"
+        message = str(error)
     else:
         raise AssertionError(f"{name}: got {got}, want a refusal")
+    assert all(text in message for text in texts), f"{name}: want {texts}, got {message}"
     assert files(watched) == before, f"{name}: the refusal has changed {files(watched) ^ before}"
     print("ok", name, flush=True)
 
@@ -180,7 +207,9 @@ def check_checkpoints() -> None:
     want_refused("relative checkpoint", lambda: stream("ingest", LASTING / "ingested"), ends, watched=LASTING)
     batches = spark.readStream.format("rate").load().writeStream.foreachBatch(lambda *_: None)
     want_refused("foreachBatch", batches.option("checkpointLocation", "batches").start, ends)
-    want_refused("local checkpoint", lambda: stream("/tmp/checkpoint", LASTING / "ingested"), "does not share", watched=LASTING)
+    want_refused(
+        "local checkpoint", lambda: stream("/tmp/checkpoint", LASTING / "ingested"), "does not share", watched=LASTING
+    )
 
 
 def check_unshared() -> None:
@@ -212,10 +241,11 @@ def check_unshared() -> None:
     for name, case in cases.items():
         want_refused(name, case, "cannot write to", "does not share with its driver", watched=top)
     shared = tempfile.mkdtemp(dir=SHARED)
-    os.chmod(shared, 0o777)
+    Path(shared).chmod(0o777)
     for _ in range(2):
         rows().write.mode("overwrite").parquet(shared + "/out")
-    assert count(shared + "/out") == 1 and unnamed_stream() == 1
+    assert count(shared + "/out") == 1
+    assert unnamed_stream() == 1
     assert not list(Path(shared).rglob(".hearth*")), "a marker was left behind"
     print("ok shared", flush=True)
 
@@ -229,7 +259,7 @@ if MODE == "local":
             print("ok", run, name, flush=True)
     same = [name for name in presuming(0) if results[0][name] == results[1][name]]
     differing = [name for name in self_contained() if results[0][name] != results[1][name]]
-    assert not same and not differing, f"these cases are in the wrong group: {same}, {differing}"
+    assert not same + differing, f"these cases are in the wrong group: {same}, {differing}"
     EXPECTED.write_text(json.dumps(results))
 elif MODE == "scheduled" and LASTING.exists():
     want_as_local(lasting(), 2)

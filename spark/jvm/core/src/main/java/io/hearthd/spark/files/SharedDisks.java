@@ -157,7 +157,9 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
     }
     // With dynamic allocation, only a task brings an executor.
     if (executors.isEmpty() && !accepted.contains(dataset)) {
-      new JavaSparkContext(context).parallelize(Collections.singletonList(0), 1).count();
+      JavaSparkContext.fromSparkContext(context)
+          .parallelize(Collections.singletonList(0), 1)
+          .count();
     }
     synchronized (checking) {
       if (!accepted.contains(dataset)) {
