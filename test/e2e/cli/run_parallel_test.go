@@ -26,7 +26,7 @@ func inScratch(t *testing.T, env []string, program, script string) (e2e.Result, 
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"n": "1\n2\n3\n", "csv": "a,b\n c , d \n\ne\nf,,\n,g\n", "crlf": "a\r\nb",
+		"n": "1\n2\n3\n", "csv": "a,b\n c , d \n\ne\nf,,\n,g\n", "unended": "a\nb",
 		"nul": "a\nb\x00c\x00", "empty": "",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -81,12 +81,12 @@ echo {} {#} {1.} {2/} {1//} {2/.} {-1} {-2/} {01} '{1 .}' '"{1}"' ::: a/b.c d ::
 echo {+/} {+.} {..} {...} {/..} {##} {0%x} '{:-x}' '{1..3}' '{a,b}' '{ }' '{=}' {+1} '${x}' ::: a/b.c.d
 -j1 echo {%} {#} ::: a b
 echo -k --tag --nonsense ::: a --tag
-echo :::: n crlf
+echo :::: n unended
 echo :::: empty
 echo ::: a b :::+ 1 2 3 ::: x y
 echo ::: a b c d ::::+ n csv
 echo :::: n n :::+ a b
-echo :::: n ::: a :::: - <crlf
+echo :::: n ::: a :::: - <unended
 -0 echo :::: nul ::: $'x\ny'
 --colsep , echo {1}:{2}:{3}:{-1}:{2//}:{} <csv
 -C '\s+' echo {3} {} ::: ' a  b' ::: $'c\td'
