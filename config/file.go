@@ -18,7 +18,8 @@ import (
 // values.
 func (l *loader) file(src []byte, path string) {
 	if line, deep := tooDeep(src); deep {
-		l.bad(fmt.Sprintf("%s:%d", path, line), "", "", fmt.Sprintf("must not nest brackets or operators deeper than %d", maxDepth))
+		l.bad(fmt.Sprintf("%s:%d", path, line), "", "",
+			fmt.Sprintf("must not nest brackets or operators deeper than %d", maxDepth))
 		return
 	}
 	f, diags := hclsyntax.ParseConfig(src, path, hcl.Pos{Line: 1, Column: 1})

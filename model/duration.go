@@ -67,7 +67,7 @@ func sumTerms(text string) (total time.Duration, err error) {
 		if err != nil || term > (math.MaxInt64-total)/times {
 			return 0, errDuration
 		}
-		total += term * times
+		total += term * times //nolint:durationcheck // times is a plain factor
 		text = text[len(m[0]):]
 		if text == "" {
 			return total, nil

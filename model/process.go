@@ -52,7 +52,7 @@ type ProcessSpec struct {
 	// schedule's time zone. Processes get it in EnvScheduledTime.
 	ScheduledTime string
 	// TimeZone is the IANA name of the zone that processes get in TZ, unless the job chooses another. It is that of the
-	// job's driver, of its schedule, or of the cluster at its submission. If it is empty, processes have their worker's.
+	// job's driver, of its schedule, or of the cluster at its submission. If it is empty, the worker's zone applies.
 	TimeZone string
 }
 

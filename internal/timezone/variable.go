@@ -129,7 +129,7 @@ func nameOfFile(file string) (string, error) {
 		}
 		// Debian's files of aliases, such as Arctic/Longyearbyen for Europe/Berlin, are links.
 		if _, err := os.Readlink(filepath.Join(HostDir, name)); err != nil {
-			return name, nil
+			return name, nil //nolint:nilerr // it is not a link
 		}
 		alias = name
 	}

@@ -201,7 +201,7 @@ func checkScript(path string) error {
 	for i, line := range strings.Split(string(data), "\n") {
 		// A mark before "#!" only makes bash complain about that line.
 		code := usertext.HashComment.ReplaceAllString(strings.Replace(line, "\ufeff#!", "#!", 1), "")
-		problem := ""
+		var problem string
 		switch {
 		case strings.Contains(line, "\x00"):
 			problem = "is in UTF-16, which bash cannot read"

@@ -16,7 +16,7 @@ const recursVar = "_HEARTH_RECURS"
 
 // recurs reports whether a driver is a run of a schedule or is supervised.
 func recurs(spec *wire.LaunchSpec, props map[string]string) bool {
-	supervised, _ := strconv.ParseBool(strings.TrimSpace(props["spark.driver.supervise"])) // the masters have checked it
+	supervised, _ := strconv.ParseBool(strings.TrimSpace(props["spark.driver.supervise"])) // the masters checked it
 	return supervised || spec.ScheduledTime != ""
 }
 
@@ -27,10 +27,11 @@ func useTablesDir(props map[string]string) {
 	if dir == "" {
 		return
 	}
+	metastore := "jdbc:derby:" + filepath.Join(dir, "metastore_db") + ";create=true"
 	for key, value := range map[string]string{
 		"spark.sql.catalogImplementation":             "hive",
 		"spark.sql.warehouse.dir":                     "file:" + filepath.Join(dir, "spark-warehouse"),
-		"spark.hadoop.javax.jdo.option.ConnectionURL": "jdbc:derby:" + filepath.Join(dir, "metastore_db") + ";create=true",
+		"spark.hadoop.javax.jdo.option.ConnectionURL": metastore,
 	} {
 		props[key] = cmp.Or(props[key], value)
 	}

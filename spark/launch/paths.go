@@ -15,7 +15,8 @@ import (
 func driverPaths(props map[string]string, args []string) []string {
 	var locations []string
 	lists := []string{
-		"spark.eventLog.dir", "spark.jars", "spark.files", "spark.archives", "spark.submit.pyFiles", sparkconf.TablesDir,
+		"spark.eventLog.dir", "spark.jars", "spark.files", "spark.archives", "spark.submit.pyFiles",
+		sparkconf.TablesDir,
 	}
 	for _, key := range lists {
 		locations = append(locations, strings.Split(props[key], ",")...)

@@ -38,7 +38,10 @@ func limits() []limit {
 		{"`--retries` of a driver or a service", counted, "model.MaxFailuresKept - 1"},
 		{"Labels of a job or a worker", counted, "model.MaxLabels"},
 		{"Secrets of a job", counted, "model.MaxSecretTargets"},
-		{"Output that a worker keeps for each stream of a batch job; older output is deleted", inBytes, "workerd/supervisor.DefaultRotateBytes * workerd/supervisor.DefaultRotateFiles"},
+		{
+			"Output that a worker keeps for each stream of a batch job; older output is deleted", inBytes,
+			"workerd/supervisor.DefaultRotateBytes * workerd/supervisor.DefaultRotateFiles",
+		},
 		{"A request to the HTTP API", inBytes, "web.maxSubmitBytes"},
 		{"A user's gRPC request", inBytes, "rpc.maxUserMessage"},
 		{"A request to Spark's REST API", inBytes, "spark/rest.maxBodyBytes"},

@@ -43,7 +43,8 @@ func isLeftOutList(name string) bool {
 
 // isStaging reports whether Spark keeps uncommitted files in a directory. A write removes that directory when it ends.
 func isStaging(base string) bool {
-	return base == "_temporary" || strings.HasPrefix(base, ".spark-staging-") || strings.HasPrefix(base, ".hive-staging")
+	return base == "_temporary" || strings.HasPrefix(base, ".spark-staging-") ||
+		strings.HasPrefix(base, ".hive-staging")
 }
 
 // isNoise reports whether a path is a by-product of Python or Spark. It is listed only if the user names it.

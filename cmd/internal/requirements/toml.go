@@ -23,7 +23,8 @@ const (
 func parseTOML(text string, v any) (toml.MetaData, error) {
 	if at := keyPastLimits(text); at >= 0 {
 		return toml.MetaData{}, fmt.Errorf("line %d: a key and the tables around it may have at most %d levels and "+
-			"%d bytes; check that it is the right file", strings.Count(text[:at], "\n")+1, maxTOMLDepth, maxTOMLKeyBytes)
+			"%d bytes; check that it is the right file",
+			strings.Count(text[:at], "\n")+1, maxTOMLDepth, maxTOMLKeyBytes)
 	}
 	return toml.Decode(text, v)
 }

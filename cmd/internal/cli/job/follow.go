@@ -258,7 +258,8 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 
 // wasInterrupted reports whether something other than its own program has ended a process that had started.
 func wasInterrupted(e api.ExecutorView) bool {
-	return e.PID != 0 && slices.Contains([]model.Cause{model.CauseInfra, model.CauseKill, model.CausePreempted}, e.Cause)
+	interruptions := []model.Cause{model.CauseInfra, model.CauseKill, model.CausePreempted}
+	return e.PID != 0 && slices.Contains(interruptions, e.Cause)
 }
 
 // copy follows an executor's streams concurrently. If the executor is lost, it stops after

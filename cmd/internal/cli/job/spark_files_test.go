@@ -8,7 +8,7 @@ import (
 
 func TestSparkSubmit_TakesAnExistingPathLiterally(t *testing.T) {
 	files := map[string]string{}
-	for _, name := range strings.Fields("a b.csv a,b.csv a#1.csv d[1].csv d1.csv x:y,z.jar conf/#12.py 5%.zip") {
+	for name := range strings.FieldsSeq("a b.csv a,b.csv a#1.csv d[1].csv d1.csv x:y,z.jar conf/#12.py 5%.zip") {
 		files[name] = name
 	}
 	chdirWith(t, files)
