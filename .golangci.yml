@@ -87,6 +87,7 @@ linters:
           files:
             - $all
             - "!$test"
+            - "!**/cmd/internal/cli/clitest/*.go"
             - "!**/test/e2e/*.go"
             - "!**/test/e2e/browser/*.go"
             - "!**/test/testcluster/*.go"

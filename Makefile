@@ -6,9 +6,9 @@ include tools/common.mk
 
 build: ## build the static binary bin/hearth
 
-wheel: build venv-tools ## build this machine's Python wheel, which holds that binary, in dist/
+wheel: venv-tools ## build this machine's Python wheel, which holds the binary, in dist/
 	@rm -f dist/hearth_spark-*.whl
-	@GO=$(GO) deploy/package/wheel.sh bin/hearth dist
+	@GO=$(GO) deploy/package/wheel.sh dist
 
 # $(call wheel_env,DIRECTORY,REQUIREMENTS) installs a wheel of bin/hearth and other packages in a virtual environment.
 wheel_env = uv=$$(tools/install-python.sh uv)/bin; \
@@ -105,7 +105,7 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
 CI_STEPS        := lint lint-languages generated site alerts test long python e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) lint-selftest long-worker macos flood month race e2e-long upgrade spark-long spark-doctests working-day packages ansible
+CHECK_ALL_STEPS := $(CI_STEPS) lint-selftest long-worker macos flood month race e2e-long upgrade spark-long spark-doctests working-day packages vm-short ansible
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
 STEPS  ?=
@@ -171,7 +171,8 @@ fuzz:
 	@$(MAKE) hunt RUN=^Fuzz FUZZTIME=2m BUDGET=2h
 
 # The packages whose tests also run on macOS. Most other tests start a worker.
-MACOS_PACKAGES := $(addprefix ./cmd/internal/,cli/job cli/cmdutil cli/operator bundle loginfile project)
+MACOS_PACKAGES := $(addprefix ./cmd/internal/,bundle loginfile project) \
+	$(addprefix ./cmd/internal/cli/,cluster cmdutil job jobwatch logs operator schedule secret spark submit user)
 # Nothing here shares the build cache with the other steps, so it compiles one architecture, without optimization.
 go_macos = GOGC=400 GOOS=darwin GOARCH=arm64 $(GO) $(1) -gcflags='all=-N -l -dwarf=false'
 
@@ -204,7 +205,7 @@ upgrade-plain:
 spark-all:
 	@$(MAKE) -C test/e2e spark
 
-spark-short spark-long spark-doctests working-day spark-compat chaos soak vm stress ansible:
+spark-short spark-long spark-doctests working-day spark-compat chaos soak vm-short vm stress ansible:
 	@$(MAKE) -C test/e2e $@
 
 # For the scheduled workflow, which gives each step its own machine.

@@ -2,8 +2,8 @@ package api
 
 import "github.com/hearthd/hearth/model"
 
-// KeepaliveGuide is the page on how a client with an sc:// URL survives when its master's host loses power.
-const KeepaliveGuide = "https://hearthd.github.io/hearth/users/integrations/keepalive/"
+// KeepaliveGuide explains how a client with an sc:// URL survives when its master's host loses power.
+const KeepaliveGuide = "https://hearthd.github.io/hearth/users/integrations/spark-connect/#turn-on-keepalive"
 
 // KeepaliveHint returns the sentence that accompanies an sc:// URL, and leads up to KeepaliveGuide. It returns "" if
 // the cluster has a single master, because a client then has no other master to reconnect to.

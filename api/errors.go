@@ -13,7 +13,7 @@ import (
 // ErrorCode tells a program why a request has failed. Unlike the message, it stays the same between releases.
 type ErrorCode string
 
-// The error codes, which docs/reference/http-api.md explains.
+// The error codes, which docs/reference/api.md explains.
 const (
 	CodeInvalid         ErrorCode = "invalid"
 	CodeTooLarge        ErrorCode = "too_large"

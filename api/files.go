@@ -19,6 +19,7 @@ const (
 	// The last chunk is Truncated if the list is incomplete.
 	LogFileList LogStream = "file-list"
 	// LogFile is the content of LogRequest.Path. The read fails unless the file has LogRequest.Version throughout.
+	// The files of LogRequest.NextFiles may follow.
 	LogFile LogStream = "file"
 )
 
@@ -27,9 +28,14 @@ func (s LogStream) IsFiles() bool { return s == LogFileSummary || s == LogFileLi
 
 // Limits of the streams that carry files, in bytes.
 const (
-	MaxFilePath = 4096
-	MaxFileList = 8 << 20
+	MaxFilePath  = 4096
+	MaxFileList  = 8 << 20
+	MaxNextFiles = 64 << 10
 )
+
+// EndOfNextFile follows the content of each file of LogRequest.NextFiles. It confirms that the file had the requested
+// version until the worker had read all of it.
+const EndOfNextFile byte = 1
 
 // FileSummary describes the files that a process has left.
 type FileSummary struct {

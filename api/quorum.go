@@ -72,7 +72,7 @@ func (q Quorum) String() string {
 	}
 	if need := q.Needed(); q.Reachable < need {
 		return fmt.Sprintf("%s, but a quorum needs %d; start the missing masters or, if they are lost for good, "+
-			"follow docs/operators/lost-quorum.md (hearth operator recover)", text, need)
+			"follow docs/operators/backup.md#recover-from-a-lost-quorum (hearth operator recover)", text, need)
 	}
 	return text + ", which is a quorum; if no election succeeds, check the masters' logs, disks and Raft ports"
 }

@@ -13,7 +13,7 @@ func TestQuorum_ExplainsMissingLeader(t *testing.T) {
 		"has not joined a cluster yet":                                              nil,
 		"2 of 3 voters reachable (unreachable: m2 at b:7070), which is a quorum":    {up, up, down},
 		"1 of 2 voters reachable (unreachable: m2 at b:7070), but a quorum needs 2": {up, down, nonVoter},
-		"docs/operators/lost-quorum.md":                                             {up, down, down},
+		"docs/operators/backup.md":                                                  {up, down, down},
 	} {
 		if got := (ClusterView{Masters: masters}).Quorum().String(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want it to contain %q", got, want)

@@ -76,10 +76,16 @@ func (r Reader) MayKill(job Ownership) bool {
 	return r.Role.Includes(model.RoleSubmitter) && permitted
 }
 
-// MayStart reports whether to offer r the buttons that rerun a job, or run or change a schedule. No grant includes
+// MayStart reports whether to offer r the buttons that rerun a job or delete a schedule. No grant includes
 // them. The FSM authorizes the request itself.
 func (r Reader) MayStart(job Ownership) bool {
 	return r.Role.Includes(model.RoleSubmitter) && r.OnlyDriver == "" && r.Owns(job)
+}
+
+// MayRun is like MayStart for the buttons that run, pause or resume a schedule.
+func (r Reader) MayRun(schedule Ownership) bool {
+	granted := r.Role.Includes(model.RoleSubmitter) && r.granted(model.AccessRun, schedule)
+	return granted || r.MayStart(schedule)
 }
 
 // granted ignores the groups of workers, drivers and unverified names.
@@ -110,7 +116,7 @@ func (r Reader) Check(what string, job Ownership) error {
 	}
 	if r.OnlyDriver != "" {
 		return fmt.Errorf("%w: the credential of %s covers only that driver and its applications, not %s: "+
-			"use an access token",
+			"pass an access token with --token-file",
 			model.ErrRejected, r.OnlyDriver, what)
 	}
 	return fmt.Errorf("%w: only the owner (%q), operators and groups with a grant may read %s: "+

@@ -125,9 +125,9 @@ type JobsRequest struct {
 	// All includes the terminated jobs of the whole history. A terminal State or SinceMs implies it.
 	All         bool
 	User, Queue string
-	// Name is a substring of the job's name, or of the name of one of its applications.
+	// Name is a part of the name of the job or of one of its applications, in any case, or the start of their ID.
 	Name string
-	// State selects the jobs in one state. JobWaiting also selects a running job that waits for executors.
+	// State is one of JobFilterStates. JobWaiting also selects a running job that waits for executors.
 	State model.JobState
 	// SinceMs selects the jobs that were active at or after this Unix time in ms.
 	SinceMs int64
@@ -138,11 +138,14 @@ type JobsRequest struct {
 	Page
 }
 
+// JobFilterStates returns the values of JobsRequest.State, which are the results of JobView.ShownState.
+func JobFilterStates() []model.JobState { return append(model.JobStates(), StateCrashing) }
+
 // Validate checks the state and the page. Errors wrap ErrInvalid.
 func (r JobsRequest) Validate() error {
-	if r.State != "" && !slices.Contains(model.JobStates(), r.State) {
+	if r.State != "" && !slices.Contains(JobFilterStates(), r.State) {
 		var names []string
-		for _, state := range model.JobStates() {
+		for _, state := range JobFilterStates() {
 			names = append(names, string(state))
 		}
 		return fmt.Errorf("%w: state %.64q: must be one of %s", model.ErrInvalid, r.State, strings.Join(names, ", "))
@@ -256,10 +259,13 @@ const (
 	// LogWithheldError is the error that the reason of a process with secrets does not quote. Like LogProgress, it is
 	// one line, or nothing if it is not available.
 	LogWithheldError LogStream = "withheld-error"
+	// LogStages is one line of JSON about the longest stages of a Spark driver in cluster mode, or nothing if it is not
+	// available. It outlives the driver. The job controls its content; see the package slowrun.
+	LogStages LogStream = "stages"
 )
 
 // IsLine reports whether s is a single line that only the process's worker has.
-func (s LogStream) IsLine() bool { return s == LogProgress || s == LogWithheldError }
+func (s LogStream) IsLine() bool { return s == LogProgress || s == LogWithheldError || s == LogStages }
 
 // Stored reports whether s is a stream that workers store and archive.
 func (s LogStream) Stored() bool { return s == LogStdout || s == LogStderr || s == LogEvents }
@@ -276,6 +282,13 @@ type LogRequest struct {
 	// Path and Version are for LogFileList and LogFile.
 	Path    string
 	Version int64
+	// NextFiles saves the round trips for many small files. It has the format of a LogFileList, and at most
+	// MaxNextFiles bytes. A LogFile continues with the content of each of these files, followed by EndOfNextFile.
+	//
+	// The stream may end anywhere after the file at Path, without an error. It does so at a file that has changed or
+	// cannot be read, after a failover, and if the master or the worker is too old to know NextFiles. The client then
+	// asks for the first missing file by Path, so an error always concerns the file at Path.
+	NextFiles string
 }
 
 // A worker starts each stderr log with two lines: LogHeaderStart and the command, then LogHeaderRule.

@@ -18,6 +18,9 @@ type SetScheduleRequest struct {
 	Submission model.JobSpec
 	Cron       string // five fields, or a descriptor such as @daily
 	TimeZone   string // an IANA name; if empty, a schedule keeps its zone, and a new one gets the cluster's
+	// After takes the place of Cron and TimeZone. It names a schedule of the caller, after each success of which this
+	// one runs for the same due time.
+	After string
 }
 
 // SetScheduleResponse describes the schedule after the change.
@@ -35,16 +38,20 @@ func (r SetScheduleResponse) ActiveRunWarning() string {
 	if len(r.ActiveRuns) == 0 {
 		return ""
 	}
+	fate := "are skipped"
+	if r.Schedule.After != "" {
+		fate = "wait"
+	}
 	var ids []string
 	for _, id := range r.ActiveRuns {
 		ids = append(ids, string(id))
 	}
 	if len(ids) == 1 {
-		return fmt.Sprintf("%s is still active and keeps its old code and settings, and due times are skipped "+
-			"until it ends; to stop it, use `hearth kill %[1]s`", ids[0])
+		return fmt.Sprintf("%s is still active and keeps its old code and settings, and due times %s "+
+			"until it ends; to stop it, use `hearth kill %[1]s`", ids[0], fate)
 	}
-	return fmt.Sprintf("%s are still active and keep their old code and settings, and due times are skipped "+
-		"until they end; to stop them, use `hearth kill %s`", strings.Join(ids, ", "), strings.Join(ids, " "))
+	return fmt.Sprintf("%s are still active and keep their old code and settings, and due times %s "+
+		"until they end; to stop them, use `hearth kill %s`", strings.Join(ids, ", "), fate, strings.Join(ids, " "))
 }
 
 // ScheduleRef selects one schedule.
@@ -116,7 +123,15 @@ type ScheduleView struct {
 	TimeZone   string     `json:"time_zone"`
 	Paused     bool       `json:"paused"`
 	Notify     string     `json:"notify"`
-	// Next holds the next three due times. It is empty while the schedule is paused.
+	// After names the predecessor of a later step of a chain. Cron and TimeZone are then those of the first step.
+	After string `json:"after"`
+	// Queued holds the due times that wait for the present run to end.
+	Queued []string `json:"queued"`
+	// Backfill is the latest backfill, if any.
+	Backfill *BackfillView `json:"backfill,omitempty"`
+	// Chain is nil in a list, and for a schedule without other steps.
+	Chain *ChainView `json:"chain,omitempty"`
+	// Next holds the next three due times. It is empty for a later step, and while the schedule is paused.
 	Next          []string `json:"next"`
 	SubmittedAt   string   `json:"submitted_at"`
 	LastSuccessAt string   `json:"last_success_at"`
@@ -135,6 +150,9 @@ type RunView struct {
 	Reason string         `json:"reason"`
 	// Extra is as in model.Run.
 	Extra bool `json:"extra"`
+	// StoppedBy and StoppedByRun are as in model.Run.
+	StoppedBy    string      `json:"stopped_by"`
+	StoppedByRun model.JobID `json:"stopped_by_run"`
 	// DueAt is the first of DueCount due times, and LastDueAt the last. If a user has started the run, DueCount is 0
 	// and LastDueAt is empty. DueAt is then the run's scheduled time, which a one-off job lacks.
 	DueAt       string `json:"due_at"`
@@ -146,7 +164,7 @@ type RunView struct {
 	ElapsedMs   int64  `json:"elapsed_ms"` // from the first placement to the end, or until now
 }
 
-// RunResponse identifies the job that a rerun, or a run of a schedule, has started.
+// RunResponse identifies the job that a rerun, or a run of a schedule, has started. A backfill has no ID.
 type RunResponse struct {
 	ID      model.JobID `json:"id"`
 	Index   uint64      `json:"-"`

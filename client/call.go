@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/internal/silence"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -80,7 +81,9 @@ type call struct {
 
 // loop tries the masters that finder selects until the request succeeds, fails permanently or ctx is done.
 func (c *Client) loop(ctx context.Context, finder *LeaderFinder, request call) error {
+	defer silence.Await(ctx)()
 	history := attemptHistory{what: request.what, readOnly: request.readOnly}
+	history.expectResponse(c.responded.Load())
 	timeouts := attemptTimeouts{normal: request.timeout, start: time.Now()}
 	if request.failFast {
 		timeouts.shortLeft = len(finder.Seeds())
@@ -90,6 +93,7 @@ func (c *Client) loop(ctx context.Context, finder *LeaderFinder, request call) e
 		timeout := timeouts.next()
 		took, err := c.attempt(ctx, finder, addr, timeout, request.fn)
 		if err == nil {
+			c.responded.Store(true)
 			finder.Reached(addr)
 			return nil
 		}
@@ -182,6 +186,15 @@ type attemptHistory struct {
 	last           error // the latest error that explains the failure
 	readOnly       bool
 	refusing       []string // masters that need TLS or a certificate, which the client lacks
+	// Until this time, a master's previous response is so recent that the lack of the next one says nothing.
+	graceUntil time.Time
+}
+
+// expectResponse starts the wait for a response. responded says whether a master has sent the previous one.
+func (h *attemptHistory) expectResponse(responded bool) {
+	if responded {
+		h.graceUntil = time.Now().Add(unreachableAfter)
+	}
 }
 
 // misconfigured returns the fix once all masters have refused the client's TLS settings. Masters can
@@ -239,6 +252,10 @@ func (h *attemptHistory) contextError(cause error) error {
 		return fmt.Errorf("%s: %w (%w)", h.what, h.last, cause)
 	case h.reachedStandby:
 		sentinel = model.ErrNoLeader
+	case errors.Is(h.last, context.DeadlineExceeded) && time.Now().Before(h.graceUntil):
+		return fmt.Errorf("%s: %w", h.what, outOfTimeError{cause})
+	case rpc.FromService(h.last) && errors.Is(h.last, model.ErrUnavailable):
+		return fmt.Errorf("%s: %w (%w)", h.what, h.last, cause) // such as for a worker that is down
 	}
 	if why, ok := strings.CutPrefix(h.last.Error(), sentinel.Error()+": "); ok && errors.Is(h.last, model.ErrNoLeader) {
 		return fmt.Errorf("%s: %w: %s (%w)", h.what, sentinel, why, cause)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -52,7 +53,8 @@ const maxConns = MaxSeeds + 8
 //   - model.ErrOutcomeUnknown if the call may have taken effect,
 //   - model.ErrOverloaded, and with it model.ErrUnavailable, if the masters kept asking for a later retry,
 //   - model.ErrNoLeader if masters responded but there was no leader,
-//   - model.ErrUnavailable if no master responded.
+//   - model.ErrUnavailable if no master responded in time, or if one could not reach a worker. Responded and
+//     OutOfTime tell these apart.
 //
 // Unless documented otherwise, any master may serve a read, so results can be stale.
 type Client struct {
@@ -64,7 +66,8 @@ type Client struct {
 	unwatch func()
 	warned  sync.Once // that the token expires soon
 
-	onUnreachable func() // may be nil
+	onUnreachable func()      // may be nil
+	responded     atomic.Bool // a call has succeeded
 
 	mu    sync.Mutex
 	rnd   *rand.Rand

@@ -169,7 +169,7 @@ func ExampleClient_SetSchedule() {
 	}
 	fmt.Println(len(set.Schedule.Next), "due times")
 
-	run, err := c.RunSchedule(ctx, api.ScheduleRef{Name: "yearly"})
+	run, err := c.RunSchedule(ctx, api.RunScheduleRequest{Schedule: api.ScheduleRef{Name: "yearly"}})
 	if err != nil {
 		panic(err)
 	}

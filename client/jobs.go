@@ -45,6 +45,9 @@ func (c *Client) SubmitJobWithID(
 	if !spec.IsDriver() && spec.Driver == "" {
 		spec.Driver, spec.Attempt = c.cfg.Driver, c.cfg.Attempt
 	}
+	if err := c.checkFeatureLevel(ctx, &spec); err != nil {
+		return api.SubmitJobResponse{}, err
+	}
 	var out api.SubmitJobResponse
 	err := c.mutate(ctx, "submit job "+spec.Name, requestID,
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/silence"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -16,10 +17,12 @@ const maxLogRefusals = 5
 
 // ReadLog streams an executor's output to w, in order, and marks gaps. If a master fails, it
 // resumes through another. It returns at the end of the log (with req.Follow, when the executor
-// terminates) or when w returns an error.
+// terminates) or when w returns an error. w may block for any time.
 func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.LogChunk) error) error {
 	what := fmt.Sprintf("read %s of %s", req.Stream, req.Ref)
 	t := attemptHistory{what: what, readOnly: true}
+	t.expectResponse(c.responded.Load())
+	defer silence.Await(ctx)()
 	refusals := 0
 	from, asked := c.reader, false
 	for {
@@ -29,7 +32,10 @@ func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.Log
 		err := c.readLogOnce(ctx, addr, req, func(chunk api.LogChunk) error {
 			got = true
 			req.Offset = chunk.Offset + int64(len(chunk.Data))
+			defer silence.Pause(ctx)()
 			werr = w(chunk)
+			t.last = nil // the earlier attempts no longer explain a failure
+			t.expectResponse(true)
 			return werr
 		})
 		switch {

@@ -40,6 +40,15 @@ func OpenWithToken(
 	if err != nil {
 		return nil, err
 	}
+	// The masters ignore a token beside a driver's certificate, so a driver with a token file is an ordinary client.
+	driver, attempt := DriverFromEnv(env)
+	if token != "" && source.Identity().Role == tlsconf.RoleDriver {
+		driver, attempt = "", 0
+		source, err = tlsconf.Load(tlsconf.Files{CAFile: files.CAFile})
+		if err != nil {
+			return nil, fmt.Errorf("load TLS files: %w", err)
+		}
+	}
 	cfg := Config{
 		Masters:   conf.Masters,
 		TLS:       source.Client(),
@@ -47,8 +56,9 @@ func OpenWithToken(
 		Token:     cmp.Or(token, fallback),
 		Logger:    log,
 		Dialer:    dial,
+		Driver:    driver,
+		Attempt:   attempt,
 	}
-	cfg.Driver, cfg.Attempt = DriverFromEnv(env)
 	c, err := New(cfg)
 	if err != nil || source == nil || conf.Cluster != "" { // after a logout, the name may mean another cluster
 		return c, err

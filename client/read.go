@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/internal/silence"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -39,7 +41,7 @@ func readFrom[V any](ctx context.Context, c *Client, f *LeaderFinder, k call, fn
 // leader. It calls reads again if the client has changed masters meanwhile. It needs a leader.
 func (c *Client) ReadCurrent(ctx context.Context, reads func() error) error {
 	var index uint64
-	for {
+	for began := time.Now(); ; {
 		masters, err := c.RaftServers(ctx)
 		if err != nil {
 			return err
@@ -62,7 +64,11 @@ func (c *Client) ReadCurrent(ctx context.Context, reads func() error) error {
 				return err
 			}
 		}
-		if err := retry.Sleep(ctx, RetryMax/2); err != nil {
+		err = retry.Sleep(ctx, RetryMax/2)
+		if err == nil && !caughtUp && silence.Exceeds(ctx, time.Since(began)) {
+			err = context.DeadlineExceeded
+		}
+		if err != nil {
 			return fmt.Errorf("wait for %s to catch up with the leader: %w", st.Master, err)
 		}
 	}

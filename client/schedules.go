@@ -14,6 +14,9 @@ func (c *Client) SetSchedule(ctx context.Context, req api.SetScheduleRequest) (a
 	if err := req.Submission.Validate(); err != nil {
 		return api.SetScheduleResponse{}, err
 	}
+	if err := c.checkFeatureLevel(ctx, &req.Submission); err != nil {
+		return api.SetScheduleResponse{}, err
+	}
 	out, err := write(ctx, c, "schedule "+req.Submission.Name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.SetScheduleResponse, error) {
 			return m.SetSchedule(ctx, info, req)
@@ -31,12 +34,12 @@ func (c *Client) ChangeSchedule(ctx context.Context, ref api.ScheduleRef, action
 		})
 }
 
-// RunSchedule starts a schedule's job now, even if the schedule is paused. It does not wait for the job. The error
-// wraps model.ErrConflict if a run is active.
-func (c *Client) RunSchedule(ctx context.Context, ref api.ScheduleRef) (api.RunResponse, error) {
-	out, err := write(ctx, c, "run schedule "+ref.Name, c.NewRequestID(),
+// RunSchedule starts a schedule's job or a backfill, even if the schedule is paused, and waits for neither. The error
+// wraps model.ErrConflict if a run, or else a backfill, is active.
+func (c *Client) RunSchedule(ctx context.Context, req api.RunScheduleRequest) (api.RunResponse, error) {
+	out, err := write(ctx, c, "run schedule "+req.Schedule.Name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.RunResponse, error) {
-			return m.RunSchedule(ctx, info, ref)
+			return m.RunSchedule(ctx, info, req)
 		})
 	c.sawIndex(out.Index)
 	return out, err

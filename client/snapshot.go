@@ -7,8 +7,9 @@ import (
 	"github.com/hearthd/hearth/rpc"
 )
 
-// snapshotTimeout limits one attempt to transfer a snapshot.
-const snapshotTimeout = 10 * time.Minute
+// snapshotTimeout limits one attempt to transfer a snapshot. It is generous, because the link may be slow, and
+// keepalives detect a master that has gone.
+const snapshotTimeout = 24 * time.Hour
 
 // SaveSnapshot returns a checksummed backup that includes every acknowledged write. With stale set,
 // any master may respond, even without a quorum. The backup contains secrets.

@@ -9,12 +9,11 @@ import (
 )
 
 // Rerun starts a terminated job again with its settings, files and locked libraries, and with current secrets.
-// id is as for Why, except that a name selects its latest run. The new job belongs to the same owner. Rerun does not
-// wait for it.
-func (c *Client) Rerun(ctx context.Context, id model.JobID) (api.RunResponse, error) {
-	out, err := write(ctx, c, "rerun "+string(id), c.NewRequestID(),
+// The new job belongs to the same owner. Rerun does not wait for it.
+func (c *Client) Rerun(ctx context.Context, req api.RerunRequest) (api.RunResponse, error) {
+	out, err := write(ctx, c, "rerun "+string(req.ID), c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.RunResponse, error) {
-			return m.Rerun(ctx, info, id)
+			return m.Rerun(ctx, info, req)
 		})
 	c.sawIndex(out.Index)
 	return out, err

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -34,3 +36,15 @@ func (o *outage) record(addr string, err error, took time.Duration, masters int)
 	}
 	return len(o.addrs) >= masters && time.Since(o.since) >= unreachableAfter
 }
+
+// Responded reports whether err contains a master's response, as opposed to a failure to reach any master.
+func Responded(err error) bool { return rpc.FromService(err) || OutOfTime(err) }
+
+// OutOfTime reports whether the caller's deadline has ended a call while the masters were responding.
+func OutOfTime(err error) bool { return errors.As(err, &outOfTimeError{}) }
+
+// outOfTimeError has only the text of the context's error, because the masters are not to blame. Like every call that
+// has had no effect and may be repeated, it matches model.ErrUnavailable.
+type outOfTimeError struct{ error }
+
+func (e outOfTimeError) Unwrap() []error { return []error{e.error, model.ErrUnavailable} }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/hearthd/hearth/internal/silence"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -75,10 +76,15 @@ func (c *Client) Upload(ctx context.Context, file LocalFile, progress func(sent 
 	}
 	defer f.Close()
 	key := model.Upload{Owner: c.cfg.Principal, SHA256: file.SHA256}
-	u := &upload{key: key, data: f, size: file.Size, progress: progress}
 	var final error
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
+	u := &upload{key: key, data: f, size: file.Size, progress: func(sent int64) {
+		silence.Heard(ctx)
+		if progress != nil {
+			progress(sent)
+		}
+	}}
 	what := "upload " + file.Path
 	attempt := func(ctx context.Context, m rpc.MasterClient) error {
 		err := u.attempt(ctx, m, len(c.reader.Seeds()))
@@ -143,8 +149,6 @@ func (u *upload) exhausted() bool {
 func (u *upload) Read(p []byte) (int, error) {
 	n, err := u.data.ReadAt(p, u.sent)
 	u.sent += int64(n)
-	if u.progress != nil {
-		u.progress(u.sent)
-	}
+	u.progress(u.sent)
 	return n, err
 }

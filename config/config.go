@@ -55,6 +55,8 @@ type MasterConfig struct {
 	InitialPolicy model.SchedulingPolicy
 	// InitialTimeZone is likewise the setting time_zone of a new cluster, in its canonical spelling. It may be empty.
 	InitialTimeZone string
+	// InitialSparkCipher is "gcm" if the Spark defaults of a new cluster are to choose AES-GCM.
+	InitialSparkCipher string
 }
 
 // WorkerConfig is the configuration of `hearth worker`.

@@ -97,6 +97,12 @@ func masterKeys(c *MasterConfig) []key {
 			value: zoneValue(&c.InitialTimeZone),
 		},
 		key{
+			section: "cluster", name: "spark_cipher",
+			usage: "gcm to start a new cluster with AES-GCM for Spark's traffic, or ctr for Spark's default; " +
+				"later, use hearth settings set",
+			value: enumValue(&c.InitialSparkCipher, "ctr", "gcm"),
+		},
+		key{
 			section: "raft", name: "bootstrap_expect", flag: "bootstrap-expect",
 			usage: "number of masters required to bootstrap the cluster; required with --join",
 			value: intValue(&c.Raft.BootstrapExpect, 1, maxExpect),

@@ -7,13 +7,12 @@ PACKAGES_FOR ?= amd64 arm64
 PACKAGE_DIR  ?= $(ROOT)/dist
 export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 WHEELS_FOR   ?= linux darwin
-RELEASE_BUILD = $(GO) build -trimpath -buildvcs=true -ldflags '-s -w'
 
 package: $(TOOLS)/nfpm ## build tarballs, deb, rpm, OCI images and wheels in dist/ (PACKAGES_FOR=architectures)
 	@rm -rf $(PACKAGE_DIR) $(CACHE)/package && mkdir -p $(PACKAGE_DIR) $(CACHE)/package
 	@for arch in $(PACKAGES_FOR); do \
 		echo "build for $$arch"; \
-		CGO_ENABLED=0 GOOS=linux GOARCH=$$arch $(RELEASE_BUILD) -o $(CACHE)/package/hearth-$$arch ./cmd/hearth; \
+		GO=$(GO) GOOS=linux GOARCH=$$arch deploy/package/build.sh $(CACHE)/package/hearth-$$arch; \
 	done
 	@GO=$(GO) deploy/package/licenses.sh >$(CACHE)/package/THIRD-PARTY-LICENSES
 	@$(GO) build -o $(CACHE)/package/dist ./deploy/dist
@@ -35,9 +34,7 @@ package: $(TOOLS)/nfpm ## build tarballs, deb, rpm, OCI images and wheels in dis
 
 wheels: venv-tools ## build only the Python wheels (PACKAGES_FOR=architectures, WHEELS_FOR=operating systems)
 	@for os in $(WHEELS_FOR); do for arch in $(PACKAGES_FOR); do \
-		export GO=$(GO) GOOS=$$os GOARCH=$$arch; \
-		$(RELEASE_BUILD) -o $(CACHE)/package/hearth-$$os-$$arch ./cmd/hearth; \
-		deploy/package/wheel.sh $(CACHE)/package/hearth-$$os-$$arch $(PACKAGE_DIR); \
+		GO=$(GO) GOOS=$$os GOARCH=$$arch deploy/package/wheel.sh $(PACKAGE_DIR); \
 	done; done
 
 ARM64_VM := $(CACHE)/vm-arm64

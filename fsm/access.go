@@ -163,15 +163,22 @@ func (t *tx) mayManage(c *replogv1.Command, owner string, verified bool) bool {
 // mayKill is like mayManage, but also admits the members of a group with kill access. A driver's
 // credential and an unverified name belong to no group.
 //
-// Use it only for commands that stop a whole job. Whatever starts a process needs mayManage, because the process
-// runs as its owner, and the member may be able to write a file that it executes.
+// Use it only for commands that stop a whole job. Whatever starts a process needs mayManage or mayRun, because the
+// process runs as its owner, and the member may be able to write a file that it executes.
 func (t *tx) mayKill(c *replogv1.Command, owner string, verified bool, queue string) bool {
-	if t.mayManage(c, owner, verified) {
-		return true
-	}
+	return t.mayManage(c, owner, verified) || t.granted(c, model.AccessKill, model.Tenant{Queue: queue, User: owner})
+}
+
+// mayRun is like mayKill for the grant to pause, resume and run a schedule. Use it only for commands whose job the
+// leader has taken from the schedule's current submission.
+func (t *tx) mayRun(c *replogv1.Command, j *model.NamedJob) bool {
+	work := model.Tenant{Queue: j.Queue, User: j.Key.Owner}
+	return t.mayManage(c, j.Key.Owner, j.Key.Verified) || t.granted(c, model.AccessRun, work)
+}
+
+func (t *tx) granted(c *replogv1.Command, access model.Access, work model.Tenant) bool {
 	_, isDriver := callingAttempt(c)
-	work := model.Tenant{Queue: queue, User: owner}
-	return !isDriver && t.verified(c) && t.meta.settings.Granted(c.GetPrincipal(), model.AccessKill, work)
+	return !isDriver && t.verified(c) && t.meta.settings.Granted(c.GetPrincipal(), access, work)
 }
 
 func (t *tx) callerName(c *replogv1.Command) string {

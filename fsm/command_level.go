@@ -3,6 +3,8 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -14,17 +16,22 @@ const (
 	BaseFeatureLevel = 1
 	// FeatureLevel2 enables the commands and fields that minLevel lists for it.
 	FeatureLevel2 = 2
+	// FeatureLevel3 enables chains, backfills and the grant model.AccessRun.
+	FeatureLevel3 = 3
 )
 
 // MaxFeatureLevel is the highest level that this version supports. Tests of the upgrade mechanism
 // increment it before they start any master. The extra level enables nothing.
-var MaxFeatureLevel uint32 = FeatureLevel2 //nolint:gochecknoglobals // constant outside of tests
+var MaxFeatureLevel uint32 = FeatureLevel3 //nolint:gochecknoglobals // constant outside of tests
 
 // minLevel returns the feature level that a command needs. Every command kind and command field
 // that is added after level 1 must have a case here.
 func minLevel(c *replogv1.Command) uint32 {
 	if raise := c.GetRaiseFeatureLevel(); raise != nil {
 		return max(raise.GetLevel(), 1) - 1 // no level is skipped
+	}
+	if needsLevel3(c) {
+		return FeatureLevel3
 	}
 	for _, s := range c.GetSetSettings().GetSettings() {
 		if s.GetName() == model.SettingTimeZone {
@@ -35,6 +42,15 @@ func minLevel(c *replogv1.Command) uint32 {
 		return FeatureLevel2
 	}
 	return BaseFeatureLevel
+}
+
+func needsLevel3(c *replogv1.Command) bool {
+	grantsRun := slices.ContainsFunc(c.GetSetSettings().GetSettings(), func(s *replogv1.Setting) bool {
+		return strings.HasPrefix(s.GetName(), "group.") && model.Access(s.GetValue()).Includes(model.AccessRun)
+	})
+	run := c.GetRunSchedule()
+	hasRunOptions := run.GetOnly() || run.GetPast() || run.GetWaiting() != nil || run.GetBackfill() != nil
+	return grantsRun || hasRunOptions || c.GetSetSchedule().GetAfter() != "" || c.GetRerun().GetOnly()
 }
 
 // carriedSpec returns the job spec in a command, or nil.

@@ -49,7 +49,12 @@ func TestCommands_Complete(t *testing.T) {
 			if set := sample.ProtoReflect().WhichOneof(fd.ContainingOneof()); set == nil || set.Name() != fd.Name() {
 				t.Fatal("its sample is of another kind")
 			}
-			checkAllSet(t, sample.ProtoReflect().Get(fd).Message())
+			whole := proto.CloneOf(sample)
+			if later, ok := level3Samples()[name]; ok { // a golden encoding never changes, so later fields have their own
+				proto.Merge(whole, later)
+				checkGolden(t, name+"-level3", later)
+			}
+			checkAllSet(t, whole.ProtoReflect().Get(fd).Message())
 			checkGolden(t, name, sample)
 			checkSeed(t, name, sample)
 		})

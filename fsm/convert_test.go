@@ -7,6 +7,7 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/enumtest"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/testing/protocmp"
@@ -91,6 +92,15 @@ func TestConvert_RoundTrip(t *testing.T) {
 				t.Errorf("round trip (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestConvert_ClaimKeepsItsKind(t *testing.T) {
+	t.Parallel()
+	for _, kind := range append(enumtest.Values[model.ClaimKind](t, "../model"), model.ClaimOrdinary) {
+		if got := codec.ClaimFromProto(codec.ClaimToProto(model.Claim{Kind: kind})).Kind; got != kind {
+			t.Errorf("got the kind %q, want %q", got, kind)
+		}
 	}
 }
 

@@ -163,7 +163,9 @@ func appendLine(log []byte, c *replogv1.Command) []byte {
 
 // scriptedLog returns the clusters of a new golden log that random commands do not reach.
 func scriptedLog(t *testing.T) (log []byte) {
-	for _, script := range []func(*world){scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule, scriptSignOn, scriptLevel2Jobs} {
+	for _, script := range []func(*world){
+		scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule, scriptSignOn, scriptLevel2Jobs, scriptChain,
+	} {
 		w := newWorld(t)
 		w.log = &log
 		script(w)
@@ -188,11 +190,11 @@ func scriptReservation(w *world) {
 	member.Gang = 1
 	w.must(place(member, member, placement(killed, "w1", 1, 1)))
 	d := w.must(submitDriver(driverOf(true))).Job
-	w.claimed(model.Claim{Claimant: d, Reserve: true})
+	w.claimed(model.Claim{Kind: model.ClaimReserve, Claimant: d})
 	w.must(place(driverPlacement(d, "w1", 1)))
 	bens := w.must(fromUser("ben", regApp(serviceSpec(4)))).Job
-	for _, reserve := range []bool{true, false, true} {
-		w.claimed(model.Claim{Claimant: bens, Reserve: reserve, Release: !reserve})
+	for _, kind := range []model.ClaimKind{model.ClaimReserve, model.ClaimRelease, model.ClaimReserve} {
+		w.claimed(model.Claim{Kind: kind, Claimant: bens})
 	}
 	w.must(killJob(killed))
 	for _, c := range []model.Claim{takes(bens, 1, killed, 0), takes(bens, 1, d, 1), takes(bens, 1, gang, 0, 1)} {

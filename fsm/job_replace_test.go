@@ -270,13 +270,13 @@ func TestReplace_GetsNoReservationOrHold(t *testing.T) {
 		w.startJob(w.must(submitDriver(streamDriver(false))).Job, "w1")
 		next := w.must(submit(true)).Job
 		hold := model.Hold{Worker: "w2", Incarnation: 1, Cores: 1}
-		c := claims(model.Claim{Claimant: next, Reserve: true}, model.Claim{Claimant: next, Holds: []model.Hold{hold}})
+		c := claims(model.Claim{Kind: model.ClaimReserve, Claimant: next}, model.Claim{Claimant: next, Holds: []model.Hold{hold}})
 		if got := w.must(c).Placements; got[0].Err() == nil || got[1].Err() == nil {
 			t.Errorf("%s: got %+v, want both claims rejected", kind, got)
 		}
 		w.startJob(w.must(submitDriver(driverOf(false))).Job, "w2")
 		other := w.must(submitDriver(driverOf(false))).Job
-		if err := w.must(claims(model.Claim{Claimant: other, Reserve: true})).Placements[0].Err(); err != nil {
+		if err := w.must(claims(model.Claim{Kind: model.ClaimReserve, Claimant: other})).Placements[0].Err(); err != nil {
 			t.Fatalf("other work cannot reserve either: %v", err)
 		}
 	}

@@ -31,6 +31,9 @@ func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	}
 	res = t.submitAs(key, model.CredentialRerun, s, p.GetToken())
 	if res.Rejection == model.RejectNone {
+		if s.ScheduledTime != "" && t.meta.featureLevel >= FeatureLevel3 {
+			t.markRun(key, res.Job, true, p.GetOnly())
+		}
 		t.auditLine(c, "rerun "+string(id), string(res.Job))
 	}
 	return res
@@ -49,7 +52,8 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, 
 	case !found:
 		return key, s, notOnRecord(id)
 	case isDriver:
-		return key, s, reject(model.RejectNotOwner, "a driver's credential cannot rerun a job: use an access token")
+		return key, s, reject(model.RejectNotOwner,
+			"a driver's credential cannot rerun a job: %s", model.DriverTokenFix)
 	case !t.mayManage(c, j.Principal, j.Verified):
 		return key, s, reject(model.RejectNotOwner,
 			"%s belongs to %s; %s may not rerun it, because it would run as its owner: ask %[2]s or an operator",

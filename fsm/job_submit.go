@@ -54,7 +54,7 @@ func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
 func prepareDriver(c *replogv1.Command, d *model.Job) (Result, bool) {
 	if ref, is := callingAttempt(c); is {
 		return reject(model.RejectNotOwner,
-			"%s cannot submit a driver, only register applications: use an access token", ref), false
+			"%s cannot submit a driver, only register applications: %s", ref, model.DriverTokenFix), false
 	}
 	d.Token = "" // a driver has no session
 	return Result{}, true

@@ -99,7 +99,7 @@ func (t *tx) noteCrash(r *model.Job, looping bool, ranMs int64, reason string) {
 		return
 	}
 	if entryIndex(j, r.ID) < 0 {
-		appendRun(j, newEntry(j, r))
+		appendRun(j, t.newEntry(j, r))
 	}
 	t.reportFailure(j, r, model.EventCrashing, reason)
 	// A job that fails every six minutes has not recovered after five.

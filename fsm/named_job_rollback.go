@@ -13,21 +13,28 @@ import (
 // times up to the rollback, and starts none of them.
 func (t *tx) rollBackSchedules(old, now *View) {
 	sameCluster := now != nil && old.Cluster().ID == now.Cluster().ID
-	for was := range old.Schedules {
-		var ended []model.JobID
+	ended := map[model.JobKey][]model.JobID{}
+	for was := range old.Schedules { // this comes first, because the end of a run changes its later steps
 		if sameCluster {
-			ended = t.endPastRuns(was, now)
+			ended[was.Key] = t.endPastRuns(was, now)
 		}
-		j := t.editNamedJob(was.Key)
+	}
+	moved := movedChains(old, now)
+	var unknown []*model.NamedJob // the schedules of which now does not tell what has run
+	for was := range old.Schedules {
+		j, known := t.editNamedJob(was.Key), false
 		s := j.Schedule
 		unknownUntil := max(s.RestoredWall, t.wall) // a due time up to then may have run without a record
 		if now != nil && now.Scheduled(j.Key) {
 			later, _ := now.NamedJob(j.Key)
 			s.Paused, s.LastDueWall = later.Schedule.Paused, max(s.LastDueWall, later.Schedule.LastDueWall)
 			sameTimes := later.Schedule.Cron == s.Cron && later.Schedule.TimeZone == s.TimeZone
-			if sameTimes && sameCluster {
+			known = sameTimes && sameCluster && !moved[old.FirstStep(was).Key]
+			if known {
 				s.NextDueWall, unknownUntil = later.Schedule.NextDueWall, later.Schedule.RestoredWall
-				j.Runs = t.runsAfterRestore(old, later.Runs, ended)
+				j.Runs = t.runsAfterRestore(old, later.Runs, ended[j.Key])
+				own := later.Clone().Schedule
+				s.Queued, s.Backfill = own.Queued, own.Backfill
 			}
 		} else if sameCluster {
 			s.Paused = true // it was deleted, perhaps because its job must not run
@@ -36,9 +43,55 @@ func (t *tx) rollBackSchedules(old, now *View) {
 		if s.NextDueWall > s.RestoredWall {
 			s.RestoredWall = 0
 		}
+		if !known {
+			unknown = append(unknown, was)
+		}
+	}
+	for _, was := range unknown {
+		t.forgetWaitingRuns(was)
 	}
 	t.restartGangs()
 	t.dropStaleHolds()
+}
+
+// movedChains returns the first steps of the chains in old of which a step has another predecessor now, or none. The
+// current records of such a chain do not tell what has followed what. now may be nil.
+func movedChains(old, now *View) map[model.JobKey]bool {
+	moved := map[model.JobKey]bool{}
+	for was := range old.Schedules {
+		if now == nil || !now.Scheduled(was.Key) {
+			continue
+		}
+		if later, _ := now.NamedJob(was.Key); later.Schedule.After != was.Schedule.After {
+			moved[old.FirstStep(was).Key] = true
+		}
+	}
+	return moved
+}
+
+// forgetWaitingRuns keeps a restored schedule from starting what may have run since: its queued runs, the rest of its
+// backfill, and the successors of its active runs.
+func (t *tx) forgetWaitingRuns(was *model.NamedJob) {
+	j := t.editNamedJob(was.Key)
+	lost := model.Run{State: model.RunMissed, Cause: model.CauseRestore, Reason: model.TextRestore}
+	stopBackfill(j, model.RunMissed, j.Key.Name, "")
+	j.Schedule.Queued = nil
+	for _, q := range was.Schedule.Queued {
+		t.recordNotStarted(j, q, lost)
+	}
+	for _, run := range was.Runs {
+		if run.State != model.RunActive || run.Only || run.DueWall() == 0 {
+			continue
+		}
+		for _, name := range j.Schedule.Successors {
+			t.editEntry(j.Key, run.ID, func(own *model.Run) { own.Only = true })
+			next, _ := t.step(j, name)
+			if _, listed := next.RunFor(run.DueWall()); !listed && !next.Schedule.IsQueued(run.DueWall()) {
+				queued := model.QueuedRun{Wall: run.DueWall(), Scheduled: run.DueCount > 0}
+				t.recordNotStarted(t.editNamedJob(next.Key), queued, lost)
+			}
+		}
+	}
 }
 
 // keepDueSpansOf carries the due times that have run into a restored backup, even if that lacks their schedule.
@@ -65,11 +118,11 @@ func (t *tx) endPastRuns(was *model.NamedJob, now *View) (ended []model.JobID) {
 		if !ok || r.State.Terminal() || r.Spec.ScheduledTime == "" {
 			continue
 		}
+		if final { // before the kill, which then has no entry to complete
+			t.editEntry(was.Key, entry.ID, func(own *model.Run) { *own = later.Runs[entryIndex(later, entry.ID)] })
+		}
 		t.stopJob(r, killed(reason))
 		ended = append(ended, entry.ID)
-		if j := t.editNamedJob(was.Key); final {
-			j.Runs[entryIndex(j, entry.ID)] = later.Runs[entryIndex(later, entry.ID)]
-		}
 	}
 	return ended
 }
@@ -119,7 +172,13 @@ func (t *tx) reportLostRuns(now, backup *View) {
 	for later := range now.NamedJobs {
 		for _, entry := range later.Runs {
 			r, active := now.s.activeJob(entry.ID)
-			if _, kept := backup.s.activeJob(entry.ID); active && !kept && !now.isBeingKilled(entry.ID) {
+			_, kept := backup.s.activeJob(entry.ID)
+			j, scheduled := t.findSchedule(later.Key)
+			switch {
+			case !active:
+			case now.isBeingKilled(entry.ID) && scheduled && isFinalIn(j, entry.ID): // runsAfterRestore has ended it
+				t.stopChain(j, j.Runs[entryIndex(j, entry.ID)], "")
+			case !kept && !now.isBeingKilled(entry.ID):
 				t.endRun(r, model.JobUnknown, "lost: an operator restored a backup that does not have the job")
 			}
 		}

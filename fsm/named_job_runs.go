@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -37,6 +38,13 @@ func entryIndex(j *model.NamedJob, id model.JobID) int {
 	return slices.IndexFunc(j.Runs, func(entry model.Run) bool { return entry.ID == id })
 }
 
+// editEntry changes the entry of a run, if its named job lists it.
+func (t *tx) editEntry(key model.JobKey, id model.JobID, change func(*model.Run)) {
+	if j, ok := t.findNamedJob(key); ok && entryIndex(j, id) >= 0 {
+		change(&t.editNamedJob(key).Runs[entryIndex(j, id)])
+	}
+}
+
 // editNamedJobOf returns the writable record that r belongs to. There is none if r is no run, or if its owner
 // was removed.
 // A missing record is created if r is long-running or notifies a webhook. That can also happen after the submission:
@@ -66,27 +74,28 @@ func (t *tx) beginRun(r *model.Job) {
 	if j.Schedule == nil {
 		j.Queue, j.Notify = r.Spec.QueueName(), r.Spec.Notify
 	}
-	appendRun(j, newEntry(j, r))
+	appendRun(j, t.newEntry(j, r))
 	if r.Spec.LongRunning() {
 		t.awaitStability(j, model.CrashingStableMs)
 		t.watchDowntime(r, true)
 	}
 }
 
-// newEntry returns the entry for a run that j does not list. Under the name of a schedule, only a rerun of the latest
-// due time is not extra. startRun corrects that for the runs that the schedule starts itself.
-func newEntry(j *model.NamedJob, r *model.Job) model.Run {
+// newEntry returns the entry for a run that j does not list. Under the name of a schedule, a one-off job and a run for
+// an earlier due time than the latest are extra. startRun corrects that for a run that is for the present time.
+func (t *tx) newEntry(j *model.NamedJob, r *model.Job) model.Run {
 	entry, latest := entryOf(r), j.LatestRunIndex()
 	redoesLatest := entry.ScheduledTime != "" && latest >= 0 && j.Runs[latest].ScheduledTime == entry.ScheduledTime
+	if t.meta.featureLevel >= FeatureLevel3 {
+		redoesLatest = entry.ScheduledTime != "" && !t.isPast(j, entry.DueWall())
+	}
 	entry.Extra = j.Schedule != nil && !redoesLatest
 	return entry
 }
 
 // runStarted records the first placement of a job.
 func (t *tx) runStarted(r *model.Job) {
-	if j, ok := t.findNamedJob(r.JobKey()); ok && entryIndex(j, r.ID) >= 0 {
-		t.editNamedJob(r.JobKey()).Runs[entryIndex(j, r.ID)].StartedWall = r.StartedWall
-	}
+	t.editEntry(r.JobKey(), r.ID, func(entry *model.Run) { entry.StartedWall = r.StartedWall })
 }
 
 // runOutcome returns the outcome of the run of an active job that is about to get a final state. A user's kill of a
@@ -128,7 +137,7 @@ func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
 		return
 	}
 	if !listed {
-		appendRun(j, newEntry(j, r))
+		appendRun(j, t.newEntry(j, r))
 	}
 	i := entryIndex(j, r.ID)
 	entry := &j.Runs[i]
@@ -137,8 +146,14 @@ func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
 	if !r.Spec.LongRunning() && len(t.longRunningRuns(j)) > 0 {
 		entry.Extra = true
 	}
-	if isFailure(state) {
+	switch {
+	case isFailure(state):
 		t.reportFailure(j, r, model.EventFailed, reason)
+		t.stopChain(j, *entry, r.Spec.Notify)
+	case state == model.JobFinished:
+		t.continueChain(j, *entry, r.Spec.TimeZone)
+	default:
+		t.stopChain(j, *entry, "")
 	}
 	if state != model.JobFinished || entry.Extra {
 		return
@@ -159,17 +174,23 @@ func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
 func (t *tx) successRecovers(j *model.NamedJob, r *model.Job, later []model.Run) bool {
 	outdated := slices.ContainsFunc(later, func(entry model.Run) bool {
 		noRun := entry.State == model.RunSkipped || entry.State == model.RunMissed
-		failed := isFailure(model.JobState(entry.State)) && !entry.Extra
-		return noRun || failed
+		unsuccessful := noRun || isFailure(model.JobState(entry.State))
+		return unsuccessful && !entry.Extra
 	})
 	standsIn := j.Schedule == nil && j.LongRunningTrouble && !r.Spec.LongRunning()
 	// A long-running run that is still active recovers by being stable.
 	return !outdated && !standsIn && len(t.longRunningRuns(j)) == 0
 }
 
-// recordNoRun records why due times have no run. entry needs its State, Due, DueCount, Reason and Cause. It is merged
-// into the last entry if that has the same State, Cause and Queue. Unless the schedule was paused, it raises an event.
+// recordNoRun records why due times have no run, for j and for its later steps. entry needs its State, Due, DueCount,
+// Reason and Cause. Unless the schedule was paused, it raises an event.
 func (t *tx) recordNoRun(j *model.NamedJob, entry model.Run) {
+	t.addNoRun(j, entry, j.Notify)
+	t.stopChain(j, entry, j.Notify)
+}
+
+// addNoRun is recordNoRun for j alone. The entry is merged into the last one if that is alike. webhook may be empty.
+func (t *tx) addNoRun(j *model.NamedJob, entry model.Run, webhook string) {
 	entry.SubmittedWall, entry.Queue = t.wall, j.Queue
 	entry.Reason = model.TrimText(model.TrimReason(entry.Reason), model.MaxHistoryReasonBytes)
 	if n := len(j.Runs); n > 0 && continues(j.Runs[n-1], entry) {
@@ -186,16 +207,23 @@ func (t *tx) recordNoRun(j *model.NamedJob, entry model.Run) {
 	if entry.DueCount > 1 {
 		reason = fmt.Sprintf("%d scheduled runs in a row did not start: %s", entry.DueCount, reason)
 	}
-	t.reportTrouble(j, model.JobEvent{
-		Kind: model.EventSkipped, Webhook: j.Notify, Reason: reason, ScheduledTime: model.RFC3339(entry.Due.FirstWall),
-	})
+	e := model.JobEvent{
+		Kind: model.EventSkipped, Webhook: webhook, Reason: reason,
+		ScheduledTime: cmp.Or(entry.ScheduledTime, model.RFC3339(entry.Due.FirstWall)),
+	}
+	if !entry.Extra {
+		t.reportTrouble(j, e)
+	} else if webhook != "" {
+		t.queueEvent(j, e)
+	}
 }
 
 // continues reports whether next can be merged into last. It does not compare the reasons, because their wording may
 // differ between the masters' versions.
 func continues(last, next model.Run) bool {
 	alike := last.State == next.State && last.Cause == next.Cause && last.Queue == next.Queue
-	return alike && last.Due.LastWall < next.Due.FirstWall
+	sameStop := last.StoppedBy == next.StoppedBy && last.StoppedByRun == next.StoppedByRun && last.Extra == next.Extra
+	return alike && sameStop && last.DueCount > 0 && last.Due.LastWall < next.Due.FirstWall
 }
 
 // appendRun makes room by dropping the oldest entry that is not active. If all are, it drops one that a user has

@@ -19,6 +19,8 @@ const (
 	maxCronBytes = 1024
 	// maxSchedulesPerUser applies whatever the quota, because `hearth status` and the web UI list all schedules.
 	maxSchedulesPerUser = 1000
+	// maxNamedSteps bounds the steps that an error lists.
+	maxNamedSteps = 5
 	// causeAlreadyRun is the Run.Cause of a due time that an earlier schedule with the same name has run.
 	causeAlreadyRun model.Rejection = "ALREADY_RUN"
 )
@@ -28,10 +30,18 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	if res, ok := t.checkSchedulable(c, s); !ok {
 		return res
 	}
-	if p.GetCron() == "" || len(p.GetCron())+len(p.GetTimeZone()) > maxCronBytes {
+	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name}
+	cron, zone := p.GetCron(), p.GetTimeZone()
+	if p.GetAfter() != "" {
+		before, res, ok := t.checkPredecessor(key, p.GetAfter())
+		if !ok {
+			return res
+		}
+		cron, zone = before.Schedule.Cron, before.Schedule.TimeZone
+	}
+	if cron == "" || len(cron)+len(zone) > maxCronBytes {
 		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
 	}
-	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name}
 	if res, ok := t.admitSecrets(c, &s); !ok {
 		return res
 	}
@@ -54,6 +64,9 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	old := &model.Schedule{}
 	if j, ok := t.findSchedule(key); ok {
 		old = j.Schedule
+		if res, ok := t.checkMove(j, p.GetAfter()); !ok {
+			return res
+		}
 	}
 	if res, ok := checkAdvance(old, p.GetAdvance()); !ok {
 		return res
@@ -61,18 +74,20 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	j := t.editNamedJob(key)
 	j.Queue, j.Notify = s.QueueName(), s.Notify
 	j.Schedule = cmp.Or(j.Schedule, &model.Schedule{})
-	j.Schedule.Cron, j.Schedule.TimeZone = p.GetCron(), p.GetTimeZone()
+	j.Schedule.Cron, j.Schedule.TimeZone = cron, zone
 	j.Schedule.Kind, j.Schedule.Submission = s.Kind, encoded
 	t.outlines.put(namedJobKey(key), outline)
 	j.Schedule.SubmitIndex, j.Schedule.SubmittedWall = t.index, t.wall
 	t.advance(j, p.GetAdvance())
+	t.link(j, p.GetAfter())
 	t.auditLine(c, "set schedule", scheduleObject(key))
 	return Result{}
 }
 
 func (t *tx) checkSchedulable(c *replogv1.Command, s model.JobSpec) (Result, bool) {
 	if _, isDriver := callingAttempt(c); isDriver {
-		return reject(model.RejectNotOwner, "a driver's credential cannot schedule a job: use a token"), false
+		return reject(model.RejectNotOwner,
+			"a driver's credential cannot schedule a job: %s", model.DriverTokenFix), false
 	}
 	if err := cmp.Or(t.checkArgs(s.Command), s.ValidateRepeatable()); err != nil {
 		return reject(model.RejectInvalid, "%v", err), false
@@ -145,7 +160,7 @@ func (t *tx) findSchedule(key model.JobKey) (*model.NamedJob, bool) {
 // scheduleObject names a schedule in the audit log.
 func scheduleObject(key model.JobKey) string { return key.QualifiedOwner() + "/" + key.Name }
 
-// authorizeSchedule looks up a schedule, and checks that the caller is its owner or an operator.
+// authorizeSchedule looks up a schedule, and checks that the caller may pause, resume or run it.
 func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.NamedJob, Result, bool) {
 	j, ok := t.findSchedule(key)
 	_, isDriver := callingAttempt(c)
@@ -153,10 +168,11 @@ func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.Na
 	case !ok:
 		return nil, reject(model.RejectUnknownSchedule, "user %.64q has no schedule %.64q", key.Owner, key.Name), false
 	case isDriver:
-		return nil, reject(model.RejectNotOwner, "a driver's credential cannot use a schedule: use a token"), false
-	case !t.mayManage(c, key.Owner, key.Verified):
 		return nil, reject(model.RejectNotOwner,
-			"schedule %s belongs to %s; %s may not run or change it: ask %[2]s or an operator",
+			"a driver's credential cannot use a schedule: %s", model.DriverTokenFix), false
+	case !t.mayRun(c, j):
+		return nil, reject(model.RejectNotOwner,
+			"schedule %s belongs to %s; %s may not run or change it: ask %[2]s, or an operator for the grant run",
 			key.Name, key.Owner, t.callerName(c)), false
 	}
 	return j, Result{}, true
@@ -169,10 +185,12 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 	}
 	switch model.ScheduleAction(p.GetAction()) {
 	case model.SchedulePause:
-		if old.Schedule.Paused {
+		if old.Schedule.Paused && !old.Schedule.Backfill.Active() {
 			return Result{Repeated: true}
 		}
-		t.editNamedJob(old.Key).Schedule.Paused = true
+		j := t.editNamedJob(old.Key)
+		j.Schedule.Paused = true
+		stopBackfill(j, model.RunPaused, j.Key.Name, "")
 	case model.ScheduleResume:
 		if !old.Schedule.Paused {
 			return Result{Repeated: true}
@@ -184,17 +202,34 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 		j.Schedule.Paused = false
 		t.advance(j, p.GetAdvance())
 	case model.ScheduleDelete:
-		j := t.editNamedJob(old.Key)
-		j.Schedule = nil
-		for i := range j.Runs { // a stream that was started under the schedule's name is now the job itself
-			j.Runs[i].Extra = j.Runs[i].Extra && j.Runs[i].State != model.RunActive
+		if res := t.deleteSchedule(c, old); res.Rejection != model.RejectNone {
+			return res
 		}
-		t.outlines.remove(namedJobKey(old.Key))
 	default:
 		return reject(model.RejectInvalid, "unknown action %.64q on a schedule: use %s, %s or %s",
 			p.GetAction(), model.SchedulePause, model.ScheduleResume, model.ScheduleDelete)
 	}
 	t.auditLine(c, p.GetAction()+" schedule", scheduleObject(old.Key))
+	return Result{}
+}
+
+func (t *tx) deleteSchedule(c *replogv1.Command, old *model.NamedJob) Result {
+	if !t.mayManage(c, old.Key.Owner, old.Key.Verified) {
+		return reject(model.RejectNotOwner, "schedule %s belongs to %s; %s may not delete it: pause it, "+
+			"or ask %[2]s or an operator", old.Key.Name, old.Key.Owner, t.callerName(c))
+	}
+	if later := old.Schedule.Successors; len(later) > 0 {
+		return reject(model.RejectInvalid, "schedule %s cannot be deleted, because %s would never run again: "+
+			"first delete what runs after it, or submit that with another --after or a --schedule",
+			old.Key.Name, model.JoinFirst(later, maxNamedSteps))
+	}
+	t.unlink(old)
+	j := t.editNamedJob(old.Key)
+	j.Schedule = nil
+	for i := range j.Runs { // a stream that was started under the schedule's name is now the job itself
+		j.Runs[i].Extra = j.Runs[i].Extra && j.Runs[i].State != model.RunActive
+	}
+	t.outlines.remove(namedJobKey(old.Key))
 	return Result{}
 }
 
@@ -207,6 +242,17 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 		return scheduleChanged()
 	case p.GetAdvance() != nil:
 		return t.runDue(j, p)
+	case p.GetWaiting() != nil:
+		return t.runWaiting(j, p)
+	}
+	for _, step := range t.laterSteps(j) {
+		if !p.GetOnly() && !t.mayRun(c, step) {
+			return reject(model.RejectNotOwner, "%s runs after %s in the queue %s, where %s has no grant to run it: "+
+				"add --only, or ask %s", step.Key.Name, j.Key.Name, step.Queue, t.callerName(c), j.Key.Owner)
+		}
+	}
+	if p.GetBackfill() != nil {
+		return t.startBackfill(c, j, p)
 	}
 	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
 		return reject(model.RejectJobActive,
@@ -218,6 +264,7 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	}
 	res = t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
+		t.markRun(j.Key, res.Job, p.GetPast(), p.GetOnly())
 		t.auditLine(c, "run schedule", string(res.Job))
 	}
 	return res
@@ -240,7 +287,9 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		return reject(model.RejectInvalid, "%s is not a pending due time", model.RFC3339(due))
 	}
 	cause, reason := t.reasonToSkip(old, due)
-	if cause == model.RejectNone && p.GetSubmission() == nil && p.GetRefusal() == "" {
+	waits := cause != causeAlreadyRun && t.delaysDueTimes(old)
+	unprepared := p.GetSubmission() == nil && p.GetRefusal() == ""
+	if cause == model.RejectNone && !waits && unprepared {
 		return scheduleChanged() // the leader has expected a skip, but the previous run has just ended
 	}
 	j := t.editNamedJob(old.Key)
@@ -248,6 +297,11 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	extendDueSpan(j, due)
 	j.Schedule.LastDueWall = due
 	entry := model.Run{State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1}
+	if waits {
+		addDueSpan(j, entry.Due)
+		t.enqueue(j, model.QueuedRun{Wall: due, TimeZone: j.Schedule.TimeZone, Scheduled: true})
+		return Result{}
+	}
 	if cause != model.RejectNone {
 		entry.Cause, entry.Reason = cause, reason
 		t.recordNoRun(j, entry)
@@ -318,8 +372,8 @@ func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
 		return res
 	}
 	res := t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
-	if j, _ := t.findNamedJob(key); res.Rejection == model.RejectNone && entryIndex(j, res.Job) >= 0 {
-		t.editNamedJob(key).Runs[entryIndex(j, res.Job)].Extra = false // it has the latest due time
+	if res.Rejection == model.RejectNone && !p.GetPast() && p.GetWaiting() == nil {
+		t.editEntry(key, res.Job, func(entry *model.Run) { entry.Extra = false }) // it has the latest due time
 	}
 	return res
 }
@@ -404,4 +458,5 @@ func (c *checker) checkSchedule(j *model.NamedJob) {
 	if submission, err := codec.DecodeSubmission(s.Submission); err != nil || submission.Name != j.Key.Name {
 		c.bad("schedule %v: the submission is invalid or has another name", j.Key)
 	}
+	c.checkChain(j)
 }

@@ -15,10 +15,9 @@ import (
 func (t *tx) preempt(p *replogv1.Preempt) Result {
 	res := Result{Placements: make([]PlacementResult, 0, len(p.GetClaims()))}
 	for _, c := range p.GetClaims() {
-		claim := codec.ClaimFromProto(c)
 		var out PlacementResult
-		if r, why := t.claim(claim); r != model.RejectNone {
-			text := model.TrimReason(fmt.Sprintf("claim of %s: %s", claim.Claimant, why))
+		if r, why := t.claim(c); r != model.RejectNone {
+			text := model.TrimReason(fmt.Sprintf("claim of %s: %s", c.GetClaimant(), why))
 			out = PlacementResult{Rejection: r, Text: text}
 		}
 		res.Placements = append(res.Placements, out)
@@ -34,19 +33,34 @@ type victim struct {
 	handover bool
 }
 
-func (t *tx) claim(c model.Claim) (model.Rejection, string) {
-	switch {
-	case !t.meta.settings.Preempts():
+func (t *tx) claim(stored *replogv1.Claim) (model.Rejection, string) {
+	if !t.meta.settings.Preempts() {
 		return model.RejectBlocked, "preemption is disabled"
-	case c.Reserve || c.Release:
+	}
+	c := codec.ClaimFromProto(stored)
+	switch c.Kind {
+	case model.ClaimReserve, model.ClaimRelease:
 		return t.reserve(c)
-	case c.Pause || c.Resume:
-		return t.pause(c)
-	case c.Resize:
+	case model.ClaimPause, model.ClaimResume:
+		// This reads the flag and not the kind, because a resumption that also has the flag needs a claimant too.
+		if _, ok := t.findJob(c.Claimant); stored.GetPause() && !ok {
+			return model.RejectUnknownJob, "not found"
+		}
+		t.pause(c)
+		return model.RejectNone, ""
+	case model.ClaimResize:
 		return t.resize(c)
+	case model.ClaimOrdinary, model.ClaimOverbook:
+	}
+	return t.holdCapacity(c)
+}
+
+// holdCapacity gives the claimant its holds, and stops the victims.
+func (t *tx) holdCapacity(c model.Claim) (model.Rejection, string) {
+	switch {
 	case len(c.Holds) == 0:
 		return model.RejectInvalid, "it has no holds"
-	case c.Overbook && len(c.Holds)+len(c.Victims) > 1:
+	case c.Kind == model.ClaimOverbook && len(c.Holds)+len(c.Victims) > 1:
 		return model.RejectInvalid, "it overbooks a worker, so it must have one hold and no victims"
 	}
 	j, ok := t.findJob(c.Claimant)
@@ -84,7 +98,7 @@ func (t *tx) reserve(c model.Claim) (model.Rejection, string) {
 		return model.RejectUnknownJob, "not found, or not waiting for capacity"
 	}
 	j = t.editJob(j)
-	if c.Release {
+	if c.Kind == model.ClaimRelease {
 		j.ReservedTick = 0
 	} else if j.ReservedTick == 0 {
 		j.ReservedTick = t.tick
@@ -214,9 +228,9 @@ func (t *tx) checkCapacity(j *model.Job, c model.Claim, units [][]victim) string
 }
 
 // roomFor returns the room that the holds of a claim must fit into. The claim may end the overbooking of a worker, or
-// leave it as it is. Only with Overbook may it add to it.
+// leave it as it is. Only a ClaimOverbook may add to it.
 func (t *tx) roomFor(c model.Claim, id model.WorkerID) model.Amount {
-	if c.Overbook {
+	if c.Kind == model.ClaimOverbook {
 		return t.roomToOverbook(id)
 	}
 	room := t.room(id)

@@ -12,15 +12,12 @@ import (
 // pause changes no accounting, and another claim may preempt the executor at any time.
 
 // pause starts or ends the pause of a claim's victims. It skips those that are no longer running.
-func (t *tx) pause(c model.Claim) (model.Rejection, string) {
-	if _, ok := t.findJob(c.Claimant); c.Pause && !ok {
-		return model.RejectUnknownJob, "not found"
-	}
+func (t *tx) pause(c model.Claim) {
 	for _, v := range c.Victims {
 		e, ok := t.findProcess(v.Ref)
 		switch {
 		case !ok || e.State != model.ExecutorRunning:
-		case c.Resume:
+		case c.Kind == model.ClaimResume:
 			t.resume(e)
 		case t.jobOf(e).CanPause():
 			e = t.editProcess(e)
@@ -30,7 +27,6 @@ func (t *tx) pause(c model.Claim) (model.Rejection, string) {
 			}
 		}
 	}
-	return model.RejectNone, ""
 }
 
 func (t *tx) resume(e *model.Executor) {

@@ -2,9 +2,11 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -19,27 +21,27 @@ func pausableSpec() model.JobSpec {
 
 func pauses(claimant, owner model.JobID, victims ...model.ExecutorID) model.Claim {
 	c := takes(claimant, 0, owner, victims...)
-	c.Pause = true
+	c.Kind = model.ClaimPause
 	return c
 }
 
 func resumes(owner model.JobID, victims ...model.ExecutorID) model.Claim {
 	c := takes(owner, 0, owner, victims...)
-	c.Resume = true
+	c.Kind = model.ClaimResume
 	return c
 }
 
 // overbooks returns a claim for one busy core of w1.
 func overbooks(claimant model.JobID) model.Claim {
 	c := takes(claimant, 1, "")
-	c.Overbook = true
+	c.Kind = model.ClaimOverbook
 	return c
 }
 
 // resizes returns a claim that replaces executors with one on w1 for each number of cores.
 func resizes(app model.JobID, victims []model.ExecutorID, cores ...int) model.Claim {
 	c := takes(app, len(cores), app, victims...)
-	c.Resize = true
+	c.Kind = model.ClaimResize
 	for i, n := range cores {
 		c.Holds[i].Cores = n
 	}
@@ -241,7 +243,7 @@ func TestOverbook_Rejections(t *testing.T) {
 	t.Parallel()
 	w, anns, bens := contended(t, pausableSpec())
 	for _, c := range []model.Claim{takes(bens, 0, anns), takes(bens, 2, anns), takes(bens, 1, anns, 3)} {
-		c.Overbook = true
+		c.Kind = model.ClaimOverbook
 		w.claimRejected(c, model.RejectInvalid)
 	}
 	w.must(setting(model.SettingUserCores, "4"))
@@ -418,4 +420,53 @@ func TestSnapshot_KeepsPausesAndOverbooking(t *testing.T) {
 		replica.must(expireJobs(replica.v().Due(replica.tick)...))
 	}
 	sameState(t, w.v(), restored.v())
+}
+
+// claimOutcome is what a stored claim does to one fixed state.
+type claimOutcome struct {
+	Rejection  model.Rejection
+	Text, Hash string
+}
+
+// No leader sets several flags of a claim, but the log can store them, and every release must apply them alike.
+func TestPreempt_ClaimWithSeveralFlagsActsAsTheFirst(t *testing.T) {
+	t.Parallel()
+	flags := []protoreflect.Name{"release", "reserve", "resume", "pause", "resize", "overbook"}
+	for name, build := range map[string]func(anns, bens model.JobID) model.Claim{
+		"one hold":            func(_, bens model.JobID) model.Claim { return takes(bens, 1, "") },
+		"another's executors": func(anns, bens model.JobID) model.Claim { return takes(bens, 2, anns, 2, 3) },
+		"its own executors":   func(anns, _ model.JobID) model.Claim { return takes(anns, 1, anns, 2, 3) },
+		"an unknown claimant": func(anns, _ model.JobID) model.Claim { return takes("unknown", 0, anns, 2, 3) },
+	} {
+		apply := func(set ...protoreflect.Name) claimOutcome {
+			w, anns, bens := contended(t, pausableSpec())
+			w.claimed(pauses(bens, anns, 3)) // so that both a pause and a resumption change something
+			command := claims(build(anns, bens))
+			stored := command.GetPreempt().GetClaims()[0].ProtoReflect()
+			for _, flag := range set {
+				stored.Set(stored.Descriptor().Fields().ByName(flag), protoreflect.ValueOfBool(true))
+			}
+			result := w.must(command).Placements[0]
+			return claimOutcome{result.Rejection, result.Text, w.v().HashString()}
+		}
+		alone := make(map[protoreflect.Name]claimOutcome)
+		for _, flag := range flags {
+			alone[flag] = apply(flag)
+		}
+		for bits := 1; bits < 1<<len(flags); bits++ {
+			var set []protoreflect.Name
+			for i, flag := range flags {
+				if bits>>i&1 == 1 {
+					set = append(set, flag)
+				}
+			}
+			want := alone[set[0]]
+			if set[0] == "resume" && slices.Contains(set, "pause") && name == "an unknown claimant" {
+				want = alone["pause"] // a rejection, although a resumption alone needs no claimant
+			}
+			if diff := cmp.Diff(want, apply(set...)); diff != "" {
+				t.Errorf("%s with %v (-want +got):\n%s", name, set, diff)
+			}
+		}
+	}
 }

@@ -7,9 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
-	"pgregory.net/rapid"
 )
 
 // gen generates valid and invalid commands from the current state.
@@ -65,8 +66,10 @@ func (g gen) driverCommand() *replogv1.Command {
 			return startConnect("ann", kind%2 == 0, []string{"", "1"}[kind/10])
 		}
 		return submitDriver(s)
-	case 12, 13:
+	case 12:
 		return killJob(id)
+	case 13:
+		return g.killSeveral()
 	case 14:
 		return expireJobs(append(g.v.Due(maxTick), id)...)
 	case 15:
@@ -76,6 +79,22 @@ func (g gen) driverCommand() *replogv1.Command {
 	}
 	worker, inc := g.worker()
 	return place(driverPlacement(id, worker, inc))
+}
+
+// killSeveral kills drivers and applications in any order. Some are repeated, unknown, ended, or another user's.
+func (g gen) killSeveral() *replogv1.Command {
+	ids := make([]model.JobID, g.num("jobs to kill", 0, 4))
+	for i := range ids {
+		if rapid.Bool().Draw(g.rt, "kill a driver") {
+			ids[i], _ = g.driver()
+		} else {
+			ids[i] = g.app()
+		}
+	}
+	if g.num("only own jobs", 0, 3) == 3 {
+		return ownOnly(killJobs(ids...), g.pick("principal", "ann", "bob"))
+	}
+	return killJobs(ids...)
 }
 
 // contextCommand starts, stops or kills the SparkContext of a cluster-mode driver.

@@ -256,7 +256,7 @@ func inLossyPool(t *testing.T, test func(t *testing.T, p *simPool)) {
 	})
 }
 
-// memberlist once leaked a goroutine for each probe that fell back to TCP. Probes in flight
+// A probe that falls back to TCP must not leak a goroutine in memberlist. Probes in flight
 // add a random number of goroutines, so the test compares minimums, which only a leak raises.
 func TestPool_PacketLossLeaksNoGoroutines(t *testing.T) {
 	inLossyPool(t, func(t *testing.T, _ *simPool) {

@@ -160,6 +160,7 @@ func (m *Master) wireLeader() {
 	m.reconciler = &membership.Reconciler{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, View: m.fsm.View,
 		Gossip: m.goss, Conn: m.conns.Get, Policy: m.cfg.InitialPolicy, TimeZone: m.cfg.InitialTimeZone, Log: m.log,
+		SparkDefaults: m.cfg.initialSparkDefaults(),
 	}
 	m.firstToken = &acl.FirstToken{
 		Required: m.cfg.TokensRequired, DataDir: m.cfg.DataDir, Node: m.node, View: m.fsm.View, Log: m.log,
@@ -290,6 +291,8 @@ func (m *Master) wireServices() {
 		}
 		return m.local.CompareSecretsKeys(m.monitor.Masters())
 	}
+	resubmitter := endpoint.Resubmitter{View: view, Uploads: m.uploads}
+	schedules := &endpoint.ScheduleService{Views: m.views, Committer: committer, Prepare: resubmitter.Prepare}
 	m.services = rpc.Services{
 		Cluster: m.cluster,
 		Workers: m.leader,
@@ -314,13 +317,11 @@ func (m *Master) wireServices() {
 			ChooseIdle: m.userServers.ChooseIdle,
 		},
 		Submissions: &endpoint.SubmissionService{
-			Views: m.views, Committer: committer, Resubmitter: endpoint.Resubmitter{View: view, Uploads: m.uploads},
+			Views: m.views, Committer: committer, Resubmitter: resubmitter, Schedules: schedules,
 		},
-		Schedules: &endpoint.ScheduleService{
-			Views: m.views, Committer: committer, Prepare: endpoint.Resubmitter{View: view, Uploads: m.uploads}.Prepare,
-		},
-		Uploads: m.uploads,
-		Archive: m.archive,
+		Schedules: schedules,
+		Uploads:   m.uploads,
+		Archive:   m.archive,
 	}
 	m.wireWebhooks(secrets)
 }

@@ -40,6 +40,8 @@ type Config struct {
 	InitialPolicy model.SchedulingPolicy
 	// InitialTimeZone is likewise the setting time_zone of a new cluster, in its canonical spelling. It may be empty.
 	InitialTimeZone string
+	// InitialGCM likewise makes the Spark defaults of a new cluster choose AES-GCM.
+	InitialGCM bool
 
 	WorkerHeartbeat time.Duration
 	// WorkerFailedTimeout is the time without a heartbeat after which a worker

@@ -202,3 +202,11 @@ func (m *Master) localClient(token model.Secret, user string) (*client.Client, e
 		Gateway: true, Token: token, Principal: user,
 	})
 }
+
+// initialSparkDefaults returns the Spark defaults of a new cluster.
+func (c Config) initialSparkDefaults() map[string]string {
+	if !c.InitialGCM {
+		return nil
+	}
+	return map[string]string{sparkconf.Cipher: "AES/GCM/NoPadding", sparkconf.AuthEngineVersion: "2"}
+}

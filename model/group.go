@@ -23,6 +23,10 @@ const (
 	AccessNone Access = "none"
 	AccessRead Access = "read" // logs, reasons, command lines and the Spark UI
 	AccessKill Access = "kill" // also kill whole jobs, but start nothing
+	// AccessRun also pauses and resumes schedules, and runs their current code. It is independent of AccessKill.
+	AccessRun Access = "run"
+	// AccessKillAndRun is both.
+	AccessKillAndRun Access = "kill,run"
 )
 
 // The kinds of a group's entries; see GroupSetting.
@@ -50,14 +54,25 @@ type Group struct {
 type Grant struct {
 	Name string
 	Kill bool
+	Run  bool
 }
 
 // Access returns the grant's level.
 func (g Grant) Access() Access {
-	if g.Kill {
+	switch {
+	case g.Kill && g.Run:
+		return AccessKillAndRun
+	case g.Kill:
 		return AccessKill
+	case g.Run:
+		return AccessRun
 	}
 	return AccessRead
+}
+
+// Includes reports whether a grant of a allows other, which is AccessRead, AccessKill or AccessRun.
+func (a Access) Includes(other Access) bool {
+	return other == AccessRead || a == other || a == AccessKillAndRun
 }
 
 // Equal compares groups.
@@ -96,10 +111,7 @@ func (s Settings) InGroup(user, group string) bool {
 func (s Settings) Granted(user string, access Access, work Tenant) bool {
 	allows := func(list []Grant, name string) bool {
 		i, ok := findGrant(list, name)
-		if !ok {
-			return false
-		}
-		return access == AccessRead || list[i].Kill
+		return ok && list[i].Access().Includes(access)
 	}
 	return slices.ContainsFunc(s.Groups, func(g Group) bool {
 		if !g.has(user) {
@@ -251,14 +263,20 @@ func (g *Group) setMember(user, value string) error {
 	return nil
 }
 
+// setGrant adds AccessKill or AccessRun to what a grant allows. AccessRead takes both away.
 func setGrant(list *[]Grant, name string, access Access) error {
 	i, found := findGrant(*list, name)
 	switch {
-	case !slices.Contains([]Access{AccessNone, AccessRead, AccessKill}, access):
-		return fmt.Errorf("%w: access %.64q: must be read, kill or none", ErrInvalid, access)
+	case !slices.Contains([]Access{AccessNone, AccessRead, AccessKill, AccessRun, AccessKillAndRun}, access):
+		return fmt.Errorf("%w: access %.64q: must be read, kill, run or none", ErrInvalid, access)
 	case access == AccessNone && !found:
 		return fmt.Errorf("%w: the group has no such grant: see `hearth group list`", ErrInvalid)
 	}
-	*list = replaced(*list, i, found, Grant{name, access == AccessKill}, access != AccessNone)
+	grant := Grant{Name: name}
+	if found && access != AccessRead {
+		grant = (*list)[i]
+	}
+	grant.Kill, grant.Run = grant.Kill || access.Includes(AccessKill), grant.Run || access.Includes(AccessRun)
+	*list = replaced(*list, i, found, grant, access != AccessNone)
 	return nil
 }

@@ -111,7 +111,12 @@ func (j *NamedJob) Clone() *NamedJob {
 	c.Runs, c.Events = slices.Clone(j.Runs), slices.Clone(j.Events)
 	c.Notices, c.DueSpans = slices.Clone(j.Notices), slices.Clone(j.DueSpans)
 	if j.Schedule != nil {
-		c.Schedule = new(*j.Schedule)
+		s := new(*j.Schedule)
+		s.Successors, s.Queued = slices.Clone(s.Successors), slices.Clone(s.Queued)
+		if s.Backfill != nil {
+			s.Backfill = new(*s.Backfill)
+		}
+		c.Schedule = s
 	}
 	return &c
 }
@@ -157,6 +162,15 @@ type Notice struct {
 // Schedule starts a job at the due times of a cron expression. The leader computes the times, because masters may
 // have different time zone data. The FSM only compares them. Times are in ms since 1970.
 type Schedule struct {
+	// After names the predecessor, if the schedule is a later step of a chain. Cron and TimeZone are then copies of the
+	// predecessor's, and NextDueWall is NeverWall. Successors holds the sorted names of the schedules that name this.
+	After      string
+	Successors []string
+	// Queued holds the due times that wait for the schedule's present job, in the order of their arrival.
+	Queued []QueuedRun
+	// Backfill is the latest backfill, or nil.
+	Backfill *Backfill
+
 	Cron     string
 	TimeZone string // an IANA name
 	Paused   bool
@@ -222,6 +236,14 @@ type Run struct {
 	// Extra marks a run whose outcome says nothing about the health of the named job. That is a rerun of any due
 	// time but the latest, or a one-off job under the name of a schedule, a supervised driver or a service.
 	Extra bool
+	// Late marks a run that is not for the present time: it repeats or fills a past due time, or it is catching up
+	// after such a run. A due time that comes during a late run is queued instead of skipped.
+	Late bool
+	// Only marks a run that the later steps of its chain do not follow.
+	Only bool
+	// StoppedBy names the earlier step that has not succeeded for this time. StoppedByRun is its run, if it had one.
+	StoppedBy    string
+	StoppedByRun JobID
 	// SubmittedWall is when the entry was made. The others are as in Job.
 	SubmittedWall int64
 	StartedWall   int64
@@ -270,4 +292,10 @@ const (
 	SchedulePause  ScheduleAction = "pause"
 	ScheduleResume ScheduleAction = "resume"
 	ScheduleDelete ScheduleAction = "delete"
+)
+
+// The Cause and the Reason of a due time that a rollback has made uncertain.
+const (
+	CauseRestore = "RESTORE"
+	TextRestore  = "may have run before the restore or the recovery of the cluster"
 )

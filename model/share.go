@@ -177,28 +177,48 @@ type Hold struct {
 // handover, which must not use up all of the slack.
 const HoldSlackMs = HandoverMs + 15_000
 
-// Claim is a scheduling decision to preempt executors for one executor, one gang or one driver. The
-// FSM applies it atomically and sets UntilTick.
+// ClaimKind says what a Claim does. The Raft log stores it as flags: see codec.ClaimFromProto.
+type ClaimKind string
+
+// Kinds of claims.
+const (
+	// ClaimOrdinary preempts its victims, of which there may be none, and gives the claimant its holds.
+	ClaimOrdinary ClaimKind = ""
+	// ClaimOverbook has no victims, and its one hold may take the worker up to Offer.MaxBookedCores.
+	ClaimOverbook ClaimKind = "overbook"
+	// ClaimResize stops some of the claimant's own executors on one worker. The holds, of which there may be none,
+	// replace them there with at most as many cores.
+	ClaimResize ClaimKind = "resize"
+	// ClaimPause only pauses its victims for the claimant.
+	ClaimPause ClaimKind = "pause"
+	// ClaimResume only ends the pause of its victims.
+	ClaimResume ClaimKind = "resume"
+	// ClaimReserve only starts the reservation of the claimant.
+	ClaimReserve ClaimKind = "reserve"
+	// ClaimRelease only ends the reservation of the claimant.
+	ClaimRelease ClaimKind = "release"
+)
+
+// Claim is a scheduling decision other than a placement. An ordinary claim preempts executors for one executor, one
+// gang or one driver. The FSM applies a claim atomically and sets UntilTick.
 type Claim struct {
+	Kind     ClaimKind
 	Claimant JobID
 	Holds    []Hold
 	Victims  []Victim
-	// With Reserve or Release, the claim only starts or ends the reservation of the claimant.
-	Reserve, Release bool
-	// With Pause or Resume, the claim only pauses its victims for the claimant, or ends their pause.
-	Pause, Resume bool
-	// With Overbook, the claim has no victims, and its hold may take its worker up to Offer.MaxBookedCores.
-	Overbook bool
-	// With Resize, the victims are the claimant's own executors on one worker. The holds, of which there may be none,
-	// replace them there with at most as many cores.
-	Resize bool
 }
 
 // Preempts reports whether the claim takes capacity from its victims. A pause and a resumption stop nothing. Neither
-// does a job lose anything by a merge, which is a Resize of several executors.
+// does a job lose anything by a merge, which is a ClaimResize of several executors.
 func (c Claim) Preempts() bool {
-	merges := c.Resize && len(c.Victims) > 1
-	return len(c.Victims) > 0 && !c.Pause && !c.Resume && !merges
+	switch c.Kind {
+	case ClaimOrdinary:
+		return len(c.Victims) > 0
+	case ClaimResize:
+		return len(c.Victims) == 1
+	default:
+		return false
+	}
 }
 
 // Victim is a process that a claim stops.

@@ -14,11 +14,11 @@ func TestClaim_PreemptsOnlyIfAJobLosesCapacity(t *testing.T) {
 		want  bool
 	}{
 		"preemption":  {model.Claim{Victims: two}, true},
-		"shrinking":   {model.Claim{Victims: one, Resize: true}, true},
-		"merge":       {model.Claim{Victims: two, Resize: true}, false},
-		"pause":       {model.Claim{Victims: one, Pause: true}, false},
-		"resumption":  {model.Claim{Victims: one, Resume: true}, false},
-		"overbooking": {model.Claim{Overbook: true}, false},
+		"shrinking":   {model.Claim{Kind: model.ClaimResize, Victims: one}, true},
+		"merge":       {model.Claim{Kind: model.ClaimResize, Victims: two}, false},
+		"pause":       {model.Claim{Kind: model.ClaimPause, Victims: one}, false},
+		"resumption":  {model.Claim{Kind: model.ClaimResume, Victims: one}, false},
+		"overbooking": {model.Claim{Kind: model.ClaimOverbook}, false},
 	} {
 		if got := tc.claim.Preempts(); got != tc.want {
 			t.Errorf("%s: got %t, want %t", name, got, tc.want)

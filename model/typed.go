@@ -78,6 +78,32 @@ func ParseExpiry(text string, now time.Time) (time.Duration, error) {
 	return end.Sub(now), nil
 }
 
+// ParsePeriod parses a date or a time in the location of now. It returns the first and the last instant of a date, and
+// a time as both.
+func ParsePeriod(text string, now time.Time) (first, last time.Time, err error) {
+	zone, isDate := now.Location(), !strings.Contains(text, ":")
+	if isDate { // UTC has every midnight
+		now = time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
+	}
+	at, err := parseTime(text, now, nil)
+	if err != nil {
+		return at, at, errors.New(`must be a date such as 2027-01-31, or a time such as "2027-01-31 02:00"`)
+	}
+	if !isDate {
+		return at, at, nil
+	}
+	return startOfDay(at, zone), startOfDay(at.AddDate(0, 0, 1), zone).Add(-time.Millisecond), nil
+}
+
+// startOfDay allows for the zones whose clocks skip midnight.
+func startOfDay(date time.Time, zone *time.Location) time.Time {
+	start := time.Date(date.Year(), date.Month(), date.Day(), 0, 0, 0, 0, zone)
+	if start.Day() != date.Day() {
+		_, start = start.ZoneBounds()
+	}
+	return start
+}
+
 // parseTime parses a text for which ParseDuration has returned durationErr.
 func parseTime(text string, now time.Time, durationErr error) (time.Time, error) {
 	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))

@@ -106,7 +106,7 @@ func TestSimFullDisk_FollowerWithConflictingEntriesWaits(t *testing.T) {
 	}
 }
 
-// A leader that could write its term but not its log used to win the next election again.
+// A leader that can write its term but not its log must not win the next election again.
 func TestSimFullDisk_CausesOneElection(t *testing.T) {
 	simulate(t, func(t *testing.T, seed int64) {
 		r := newFailoverRig(t, seed, 3, PresetLAN)

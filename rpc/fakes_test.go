@@ -308,7 +308,7 @@ func (fakeSchedules) ChangeSchedule(context.Context, CallInfo, api.ScheduleRef, 
 	return nil
 }
 
-func (fakeSchedules) RunSchedule(context.Context, CallInfo, api.ScheduleRef) (api.RunResponse, error) {
+func (fakeSchedules) RunSchedule(context.Context, CallInfo, api.RunScheduleRequest) (api.RunResponse, error) {
 	return api.RunResponse{}, nil
 }
 
@@ -322,7 +322,7 @@ func (fakeSchedules) Schedule(context.Context, CallInfo, api.ScheduleRef) (api.S
 
 type fakeSubmissions struct{}
 
-func (fakeSubmissions) Rerun(context.Context, CallInfo, model.JobID) (api.RunResponse, error) {
+func (fakeSubmissions) Rerun(context.Context, CallInfo, api.RerunRequest) (api.RunResponse, error) {
 	return api.RunResponse{}, nil
 }
 

@@ -41,6 +41,10 @@ func checkLogRequest(r api.LogRequest) error {
 			return err
 		}
 	}
+	if len(r.NextFiles) > api.MaxNextFiles {
+		return fmt.Errorf("read files of %s: %w: the list of next files must not exceed %d bytes",
+			r.Ref, model.ErrInvalid, api.MaxNextFiles)
+	}
 	if !r.Stream.Readable() && !r.Stream.IsFiles() {
 		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q",
 			r.Ref, model.ErrInvalid, r.Stream, api.LogStdout, api.LogStderr)
@@ -64,7 +68,8 @@ func receiveLog(ctx context.Context, open openLogFunc, req api.LogRequest, send 
 		defer idle.Stop()
 		deliver := send
 		send = func(c api.LogChunk) error {
-			idle.Reset(UnaryTimeout)
+			idle.Stop() // a slow reader is not a stalled sender
+			defer idle.Reset(UnaryTimeout)
 			return deliver(c)
 		}
 	}

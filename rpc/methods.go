@@ -125,6 +125,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Schedules_SetSchedule_FullMethodName:    {route: leaderWrite, rule: submitter},
 		pb.Schedules_ChangeSchedule_FullMethodName: {route: leaderWrite, rule: submitter},
 		pb.Schedules_RunSchedule_FullMethodName:    {route: leaderWrite, rule: submitter},
+		pb.Schedules_RunScheduleFor_FullMethodName: {route: leaderWrite, rule: submitter},
 		pb.Schedules_Schedules_FullMethodName:      {route: local, rule: viewer},
 		pb.Schedules_Schedule_FullMethodName:       {route: leaderRead, rule: viewer},
 

@@ -16,8 +16,8 @@ type ScheduleService interface {
 	SetSchedule(ctx context.Context, call CallInfo, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
 	// ChangeSchedule pauses, resumes or deletes a schedule. An active run continues. Leader only.
 	ChangeSchedule(ctx context.Context, call CallInfo, ref api.ScheduleRef, action model.ScheduleAction) error
-	// RunSchedule starts the schedule's job now, unless a run is active. Leader only.
-	RunSchedule(ctx context.Context, call CallInfo, ref api.ScheduleRef) (api.RunResponse, error)
+	// RunSchedule starts the schedule's job unless a run is active, or a backfill. Leader only.
+	RunSchedule(ctx context.Context, call CallInfo, req api.RunScheduleRequest) (api.RunResponse, error)
 	// Schedules lists the schedules in the local replica.
 	Schedules(ctx context.Context, req api.SchedulesRequest) (api.SchedulesView, error)
 	// Schedule returns one schedule with all of its recorded runs. Leader only.
@@ -32,6 +32,11 @@ type schedulesServer struct {
 func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleRequest) (*pb.SetScheduleResponse, error) {
 	req := api.SetScheduleRequest{
 		Submission: convert.JobSpecFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
+		After: in.GetAfter(),
+	}
+	if req.After != "" && req.Cron+req.TimeZone != "" {
+		return nil, fmt.Errorf("%w: a schedule that runs after another has that one's times and zone: "+
+			"omit the cron expression and the time zone", model.ErrInvalid)
 	}
 	if err := req.Submission.ValidateRepeatable(); err != nil {
 		return nil, err
@@ -50,7 +55,15 @@ func (s *schedulesServer) ChangeSchedule(ctx context.Context, in *pb.ChangeSched
 }
 
 func (s *schedulesServer) RunSchedule(ctx context.Context, in *pb.ScheduleRef) (*pb.RunResponse, error) {
-	out, err := s.svc.RunSchedule(ctx, callInfo(ctx), convert.ScheduleRefFromProto(in))
+	return s.RunScheduleFor(ctx, &pb.RunScheduleRequest{Schedule: in})
+}
+
+func (s *schedulesServer) RunScheduleFor(ctx context.Context, in *pb.RunScheduleRequest) (*pb.RunResponse, error) {
+	req := convert.RunScheduleRequestFromProto(in)
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	out, err := s.svc.RunSchedule(ctx, callInfo(ctx), req)
 	return convert.RunResponseToProto(out), err
 }
 
@@ -77,7 +90,7 @@ func (c *schedulesClient) SetSchedule(
 	ctx context.Context, call CallInfo, req api.SetScheduleRequest,
 ) (api.SetScheduleResponse, error) {
 	in := &pb.SetScheduleRequest{
-		Submission: convert.JobSpecToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone,
+		Submission: convert.JobSpecToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone, After: req.After,
 	}
 	out, err := callWrite(withCall(ctx, call), c.pb.SetSchedule, in)
 	return convert.SetScheduleResponseFromProto(out), err
@@ -92,9 +105,14 @@ func (c *schedulesClient) ChangeSchedule(
 }
 
 func (c *schedulesClient) RunSchedule(
-	ctx context.Context, call CallInfo, ref api.ScheduleRef,
+	ctx context.Context, call CallInfo, req api.RunScheduleRequest,
 ) (api.RunResponse, error) {
-	out, err := callWrite(withCall(ctx, call), c.pb.RunSchedule, convert.ScheduleRefToProto(ref))
+	in := convert.RunScheduleRequestToProto(req)
+	if req == (api.RunScheduleRequest{Schedule: req.Schedule}) {
+		out, err := callWrite(withCall(ctx, call), c.pb.RunSchedule, in.GetSchedule())
+		return convert.RunResponseFromProto(out), err
+	}
+	out, err := callWrite(withCall(ctx, call), c.pb.RunScheduleFor, in)
 	return convert.RunResponseFromProto(out), err
 }
 

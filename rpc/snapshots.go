@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/hearthd/hearth/internal/silence"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 )
 
@@ -78,7 +79,13 @@ func receiveSnapshot(ctx context.Context, open openSaveFunc, req *pb.SaveSnapsho
 	if err != nil {
 		return nil, fromStatus(err)
 	}
-	snapshot, err := receiveChunks(stream.Recv)
+	snapshot, err := receiveChunks(func() (*pb.SnapshotChunk, error) {
+		chunk, err := stream.Recv()
+		if err == nil {
+			silence.Heard(ctx)
+		}
+		return chunk, err
+	})
 	return snapshot, fromStatus(err)
 }
 
@@ -89,8 +96,15 @@ func sendSnapshot(ctx context.Context, open openRestoreFunc, snapshot []byte) er
 	if err != nil {
 		return fromStatus(err)
 	}
+	send := func(chunk *pb.SnapshotChunk) error {
+		err := stream.Send(chunk)
+		if err == nil {
+			silence.Heard(ctx)
+		}
+		return err
+	}
 	// After io.EOF, CloseAndRecv returns the server's reason for ending the stream.
-	if err := sendChunks(snapshot, stream.Send); err != nil && !errors.Is(err, io.EOF) {
+	if err := sendChunks(snapshot, send); err != nil && !errors.Is(err, io.EOF) {
 		return fromStatus(err)
 	}
 	_, err = stream.CloseAndRecv()

@@ -12,7 +12,7 @@ import (
 // SubmissionService gives access to what users have submitted.
 type SubmissionService interface {
 	// Rerun starts a terminated job again, as its owner. Leader only.
-	Rerun(ctx context.Context, call CallInfo, id model.JobID) (api.RunResponse, error)
+	Rerun(ctx context.Context, call CallInfo, req api.RerunRequest) (api.RunResponse, error)
 	// ReadSubmission returns what was submitted for a job or a schedule. Leader only.
 	ReadSubmission(ctx context.Context, call CallInfo, req api.SubmissionRequest) (model.JobSpec, error)
 }
@@ -23,7 +23,7 @@ type submissionsServer struct {
 }
 
 func (s *submissionsServer) Rerun(ctx context.Context, in *pb.RerunRequest) (*pb.RunResponse, error) {
-	out, err := s.svc.Rerun(ctx, callInfo(ctx), model.JobID(in.GetId()))
+	out, err := s.svc.Rerun(ctx, callInfo(ctx), api.RerunRequest{ID: model.JobID(in.GetId()), Only: in.GetOnly()})
 	return convert.RunResponseToProto(out), err
 }
 
@@ -41,8 +41,8 @@ func SubmissionClient(c *Conn) SubmissionService {
 	return &submissionsClient{pb: pb.NewSubmissionsClient(c.cc)}
 }
 
-func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, id model.JobID) (api.RunResponse, error) {
-	out, err := callWrite(withCall(ctx, call), c.pb.Rerun, &pb.RerunRequest{Id: string(id)})
+func (c *submissionsClient) Rerun(ctx context.Context, call CallInfo, req api.RerunRequest) (api.RunResponse, error) {
+	out, err := callWrite(withCall(ctx, call), c.pb.Rerun, &pb.RerunRequest{Id: string(req.ID), Only: req.Only})
 	return convert.RunResponseFromProto(out), err
 }
 

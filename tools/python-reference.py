@@ -8,7 +8,8 @@ import griffe2md
 HEAD = """# Python reference
 
 This page is generated from the docstrings of `hearth_spark`, which `help(hearth_spark)` also shows.
-For an introduction, read [Use Hearth from Python](../users/python-package.md).
+For an introduction, read the guides to [notebooks](../users/notebooks.md) and
+[jobs](../users/spark-jobs.md#submit-from-python).
 """
 OBJECTS = ["connect", "submit", "get_job", "Job"]
 

@@ -11,8 +11,7 @@ import (
 
 type secretsBody struct {
 	Secrets []api.SecretView
-	// First and Next are the URLs of other pages. They are empty if there is no such page.
-	First, Next string
+	tokenPager
 }
 
 // secrets lists the names of the viewer's secrets, or of everyone's for an operator.
@@ -23,7 +22,7 @@ func (h *Handler) secrets(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 		return err
 	}
 	b := secretsBody{Secrets: list.Secrets}
-	b.First, b.Next = q.tokenLinks(token, list.NextPageToken)
+	b.tokenPager = q.tokenPager(token, list.NextPageToken)
 	h.render(w, r, http.StatusOK, "secrets", frame{Title: "Secrets", Nav: "secrets", Snap: s, Still: true, Body: b})
 	return nil
 }

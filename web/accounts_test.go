@@ -62,7 +62,7 @@ func TestUsagePage_ShowsTheReport(t *testing.T) {
 	}
 	h := handlerOf(s)
 	inOrder(t, get(t, h, "/usage"), "since 2026-10-31 00:00 UTC", `href="/usage?by=job&amp;since=30d&amp;user=ada"`,
-		">10.00<", ">2.00 ", "(25%)", ">20%<", "Total", ">99.00<", `href="/usage?page_token=next"`)
+		">10.00<", ">2.00 ", "(25%)", ">20%<", "Total", ">99.00<", `href="/usage?page=2&amp;page_token=next"`)
 
 	s.usage.Rows[0].Job, s.usage.Ranking = &api.UsageJob{ID: someApp, Name: "etl"}, &api.UsageRanking{Jobs: 70}
 	wants(t, get(t, h, "/usage?by=job&since=7d&user=ada"), `href="/jobs/`+someApp+`"><strong>etl`, "1 of 70 jobs")

@@ -19,13 +19,12 @@ type Actions interface {
 	Submit(r *http.Request, token, requestID string, spec model.JobSpec) (api.SubmitJobResponse, error)
 	// KillJob takes a full ID. That of an application does not stand for its cluster-mode driver.
 	KillJob(r *http.Request, token string, id model.JobID) error
-	// Rerun starts a terminated job again, and returns the new job. The leader resolves job, where a name selects
-	// the latest run. requestID is as for Submit.
-	Rerun(r *http.Request, token, requestID, job string) (model.JobID, error)
+	// Rerun starts a terminated job again, and returns the new job. requestID is as for Submit.
+	Rerun(r *http.Request, token, requestID string, req api.RerunRequest) (model.JobID, error)
 	// SetSchedule creates or updates a schedule of the sender.
 	SetSchedule(r *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
 	// RunSchedule is like Rerun for the job of a schedule.
-	RunSchedule(r *http.Request, token, requestID string, ref api.ScheduleRef) (model.JobID, error)
+	RunSchedule(r *http.Request, token, requestID string, req api.RunScheduleRequest) (model.JobID, error)
 	ChangeSchedule(r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error
 	// Webhooks changes nothing, but only the leader knows the state of deliveries.
 	Webhooks(r *http.Request, token string) (api.WebhooksView, error)
@@ -144,7 +143,7 @@ type refusedError struct {
 func (e refusedError) Unwrap() error { return e.error }
 
 func (h *Handler) rerunJob(w http.ResponseWriter, r *http.Request) error {
-	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), "", r.PathValue("id"))
+	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), "", api.RerunRequest{ID: model.JobID(r.PathValue("id"))})
 	if err != nil {
 		return refusedError{err, "The job was not started", jobPath(r.PathValue("id"))}
 	}
@@ -154,7 +153,8 @@ func (h *Handler) rerunJob(w http.ResponseWriter, r *http.Request) error {
 
 func (h *Handler) runSchedule(w http.ResponseWriter, r *http.Request) error {
 	ref := scheduleRefOf(r)
-	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", ref)
+	req := api.RunScheduleRequest{Schedule: ref, For: r.Form.Get("for")}
+	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", req)
 	if err != nil {
 		return refusedError{err, "The job was not started", ref.Path()}
 	}

@@ -53,9 +53,9 @@ func (k *fakeActions) KillJob(_ *http.Request, token string, id model.JobID) err
 	return k.record(token, "app "+id)
 }
 
-func (k *fakeActions) Rerun(_ *http.Request, token, requestID, job string) (model.JobID, error) {
+func (k *fakeActions) Rerun(_ *http.Request, token, requestID string, req api.RerunRequest) (model.JobID, error) {
 	k.requestID = requestID
-	return someApp, k.record(token, "rerun "+job)
+	return someApp, k.record(token, "rerun "+string(req.ID))
 }
 
 func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error) {
@@ -64,9 +64,9 @@ func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req 
 	return resp, k.record(token, "set schedule")
 }
 
-func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, ref api.ScheduleRef) (model.JobID, error) {
+func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, req api.RunScheduleRequest) (model.JobID, error) {
 	k.requestID = requestID
-	return someApp, k.record(token, fmt.Sprint("run ", ref))
+	return someApp, k.record(token, fmt.Sprint("run ", req.Schedule)+req.For+req.From+req.To)
 }
 
 func (k *fakeActions) ChangeSchedule(_ *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error {

@@ -1,13 +1,17 @@
 package web
 
 import (
-	"io"
+	"cmp"
+	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -50,15 +54,22 @@ func (h *Handler) logRange(w http.ResponseWriter, r *http.Request) error {
 		return invalid("limit %.64q: must be between 1 and %d, and cannot be combined with follow", text, maxLogRange)
 	}
 	part, err := h.readLog(r, req, limit)
+	forPage := r.Header.Get("Hearth-Log-Escape") != ""
+	if forPage && isMissingLog(err) {
+		w.Header().Set("Hearth-Log-Missing", missingLogText)
+		err = nil
+	}
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Hearth-Log-Next", strconv.FormatInt(part.To, 10))
-	out := io.Writer(w)
-	if r.Header.Get("Hearth-Log-Escape") != "" { // the log page is following
-		out = safetext.NewWriter(w)
+	if !forPage {
+		w.Header().Set("Hearth-Log-Next", strconv.FormatInt(part.To, 10))
+		_, _ = w.Write(part.Text)
+		return nil
 	}
-	_, _ = out.Write(part.Text)
+	part.dropUnfinishedColor()
+	w.Header().Set("Hearth-Log-Next", strconv.FormatInt(part.To, 10))
+	_, _ = safetext.NewWriter(w).Write([]byte(withoutColors(string(part.Text))))
 	return nil
 }
 
@@ -68,15 +79,19 @@ func (h *Handler) streamLog(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	// Only writes have a deadline, not the waits between them. Test recorders have none.
+	// The reader may be a pager, so writes have no deadline. Handler.follows bounds the number of such readers.
 	out, begun := http.NewResponseController(w), false
-	startWrite := func() { _ = out.SetWriteDeadline(time.Now().Add(writeTimeout)) }
-	startWait := func() { _ = out.SetWriteDeadline(time.Time{}) }
-	startWait()
-	defer startWrite()
+	_ = out.SetWriteDeadline(time.Time{}) // test recorders have none
+	r, stop := h.abortIfRevoked(r, out)
+	defer func() {
+		stop()
+		if !begun { // the response may be an error, and the deadline may have passed
+			_ = out.SetWriteDeadline(time.Now().Add(writeTimeout))
+		}
+	}()
 	if req.Follow {
 		if err := h.awaitExecutor(r, req.Ref); err != nil {
-			return err
+			return cmp.Or(context.Cause(r.Context()), err)
 		}
 	}
 	err = h.cfg.Source.ReadLog(r.Context(), readerOf(r), req, func(c api.LogChunk) error {
@@ -84,17 +99,40 @@ func (h *Handler) streamLog(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		begun = true
-		startWrite()
-		defer startWait()
 		if _, err := w.Write(c.Data); err != nil {
 			return err
 		}
 		return out.Flush()
 	})
+	err = cmp.Or(context.Cause(r.Context()), err)
 	if err != nil && begun {
 		panic(http.ErrAbortHandler) // closes the connection, so that the client sees the truncation
 	}
 	return err
+}
+
+// revocationInterval is how often a stream checks its credentials while it may be waiting for its reader.
+const revocationInterval = 10 * time.Second
+
+// abortIfRevoked fails a blocked write and cancels the returned request once its credentials are invalid. An operator
+// can thus take away the slots of a reader who never reads, or who follows a quiet log. The handler must call stop
+// before it returns.
+func (h *Handler) abortIfRevoked(r *http.Request, out *http.ResponseController) (_ *http.Request, stop func()) {
+	ctx, cancel := context.WithCancelCause(r.Context())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for retry.Sleep(ctx, revocationInterval) == nil {
+			if _, err := h.authorize(r); errors.Is(err, model.ErrUnauthenticated) {
+				_ = out.SetWriteDeadline(time.Now()) // test recorders have none
+				cancel(err)
+				return
+			}
+		}
+	})
+	return r.WithContext(ctx), func() {
+		cancel(nil)
+		watching.Wait()
+	}
 }
 
 // awaitExecutor blocks until an executor or attempt has been placed, or can no longer be.
@@ -109,8 +147,13 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 		if slices.ContainsFunc(job.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
 			return nil
 		}
-		if !pause(r, wake, nil) {
+		if err := retry.Sleep(r.Context(), wakeGap); err != nil {
+			return err
+		}
+		select {
+		case <-r.Context().Done():
 			return r.Context().Err()
+		case <-wake:
 		}
 	}
 }

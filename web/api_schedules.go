@@ -56,7 +56,9 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	req := api.SetScheduleRequest{Submission: submission, Cron: in.GetCron(), TimeZone: in.GetTimeZone()}
+	req := api.SetScheduleRequest{
+		Submission: submission, Cron: in.GetCron(), TimeZone: in.GetTimeZone(), After: in.GetAfter(),
+	}
 	resp, err := h.cfg.Actions.SetSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
 	if err != nil {
 		return err
@@ -72,7 +74,7 @@ func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.JobSpec,
 	switch {
 	case job == nil:
 		return model.JobSpec{}, "", invalid("job: must be set; send a body such as %s", exampleSchedule)
-	case in.GetCron() == "":
+	case in.GetCron() == "" && in.GetAfter() == "":
 		return model.JobSpec{}, "", invalid("cron: must not be empty; send a body such as %s", exampleSchedule)
 	case job.GetRequestId() != "":
 		return model.JobSpec{}, "", invalid("request_id: applies to the whole request; move it next to cron")
@@ -88,11 +90,14 @@ func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if in.GetUser() != "" || in.GetName() != "" {
-		return invalid("user and name belong in the path; the body takes only request_id")
+		return invalid("user and name belong in the path, not in the body")
 	}
 	ref := scheduleRefOf(r)
 	in.User, in.Name = ref.User, ref.Name
-	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), ref)
+	req := api.RunScheduleRequest{
+		Schedule: ref, For: in.GetFor(), From: in.GetFrom(), To: in.GetTo(), Only: in.GetOnly(),
+	}
+	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
 	if err != nil {
 		return err
 	}

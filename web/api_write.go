@@ -133,10 +133,11 @@ func (h *Handler) v1Rerun(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if in.GetId() != "" {
-		return invalid("id belongs in the path; the body takes only request_id")
+		return invalid("id belongs in the path, not in the body")
 	}
 	in.Id = r.PathValue("id")
-	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), in.GetId())
+	req := api.RerunRequest{ID: model.JobID(in.GetId()), Only: in.GetOnly()}
+	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
 	if err != nil {
 		return err
 	}

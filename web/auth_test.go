@@ -66,7 +66,7 @@ func TestAuth_RequiresToken(t *testing.T) {
 	program := func(r *http.Request) { r.Header.Set("Accept", "application/json") }
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/jobs", "/jobs/app-20261130120000-0001", "/json", "/json/workers", "/v1/cluster", "/v1/masters",
-		"/v1/workers", "/v1/jobs", "/v1/alarms", "/v1/openapi.json", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
+		"/v1/workers", "/v1/jobs", "/v1/alarms", "/v1/openapi.json", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
 		"/queues", "/v1/queues",
 		"/masters", "/usage", "/secrets", "/users", "/jobs/" + someApp + "/search?q=line", someLog + "/search?q=line",
 	} {
@@ -82,9 +82,6 @@ func TestAuth_RequiresToken(t *testing.T) {
 		}
 		if w := request(h, http.MethodGet, target, program, bearer("weak")); w.Code != http.StatusForbidden {
 			t.Errorf("GET %s with a weak token: status %d", target, w.Code)
-		}
-		if target == "/events" {
-			continue // the stream never finishes
 		}
 		if w := request(h, http.MethodGet, target, program, bearer("right")); w.Code != http.StatusOK {
 			t.Errorf("GET %s with the token: status %d", target, w.Code)

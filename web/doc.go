@@ -5,8 +5,8 @@
 // agree with each other. [SnapshotCache] bounds the CPU time spent on snapshots regardless of the
 // request rate. Snapshots read immutable state and never block Raft or the FSM.
 //
-// Pages work without JavaScript and load no external resources. With JavaScript they refresh on
-// server-sent events and draw charts with uPlot, which is vendored in the static directory.
+// Pages work without JavaScript and load no external resources. With JavaScript they poll, update
+// themselves in place with idiomorph, and draw charts with uPlot. Both are vendored in the static directory.
 //
 // Pages show all times in UTC. badge.go chooses the color of each state, and used.go says what a bar means.
 //

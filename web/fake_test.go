@@ -40,6 +40,8 @@ type fakeSource struct {
 	snap          Snapshot
 	err           error
 	log           string
+	logErr        error
+	oldestAt      map[string]string // by the user of the request
 	ready         string
 	wake          chan struct{}
 	takes         int
@@ -275,6 +277,9 @@ func (s *fakeSource) ReadLog(_ context.Context, _ api.Reader, req api.LogRequest
 	s.mu.Lock()
 	text := s.log
 	s.mu.Unlock()
+	if s.logErr != nil {
+		return s.logErr
+	}
 	from := req.Offset
 	if from < 0 {
 		from = max(0, int64(len(text))+from)
@@ -315,7 +320,7 @@ func (s *fakeSource) Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse
 	if req.IncludesTerminated() {
 		list = slices.Concat(list, snap.Ended, s.evicted)
 	}
-	out := api.JobsResponse{Version: api.ViewVersion, Staleness: snap.Cluster.Staleness, Jobs: []api.JobView{}}
+	out := api.JobsResponse{Version: api.ViewVersion, Staleness: snap.Cluster.Staleness, Jobs: []api.JobView{}, OldestAt: s.oldestAt[req.User]}
 	for _, job := range list {
 		inState, ofUser := cmp.Or(req.State, job.State) == job.State, cmp.Or(req.User, job.User) == job.User
 		if !inState || !ofUser {

@@ -62,8 +62,9 @@ type Handler struct {
 	static staticFiles
 	mux    *http.ServeMux
 	ended  endedCache
+	failed failedCache
 
-	requests, scrapes, viewers, logs, follows, bodies, actions, proxied, signIns *limit.Pool
+	requests, scrapes, logs, follows, bodies, actions, proxied, signIns *limit.Pool
 
 	turns *limit.Queue
 }
@@ -74,7 +75,6 @@ func New(cfg Config) *Handler {
 		cfg: cfg, static: loadStatic(),
 		requests: limit.NewPool("HTTP requests", maxRequests, cfg.Limited),
 		scrapes:  limit.NewPool("scrapes", maxScrapes, cfg.Limited),
-		viewers:  limit.NewPool("event streams", maxViewers, cfg.Limited),
 		logs:     limit.NewPool("HTTP log reads", maxLogReads, cfg.Limited),
 		follows:  limit.NewPool("HTTP log streams", maxLogStreams, cfg.Limited),
 		bodies:   limit.NewPool("HTTP request bodies", maxBodies, cfg.Limited),
@@ -151,6 +151,7 @@ func (h *Handler) registerPages() {
 	h.mux.Handle("GET /users", h.admit(h.limited(h.actions, h.withSnapshot(h.users))))
 	h.mux.Handle("GET /logs/{job}/{executor}/{stream}", h.admit(h.readingLog(h.logPage)))
 	h.mux.Handle("GET /logs/{job}/{executor}/{stream}/search", h.admit(h.readingLog(h.inTurn(h.searchLog))))
+	h.mux.Handle("GET /jobs/{id}/slow", h.admit(h.readingLog(h.slowNotes)))
 	h.mux.Handle("GET /jobs/{id}/search", h.admit(h.limitedTaking(h.logs, searchReads, h.inTurn(h.searchJob))))
 }
 
@@ -179,7 +180,6 @@ func (h *Handler) registerProtected() {
 	// This read waits for the leader, so it must not hold one of the slots that pages need.
 	h.mux.Handle("GET /v1/webhooks", h.admit(h.limited(h.actions, h.v1Webhooks)))
 	h.mux.Handle("GET /v1/logs/{job}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
-	h.mux.Handle("GET /events", h.admit(http.HandlerFunc(h.events)))
 	if h.cfg.Metrics != nil {
 		scrape := func(w http.ResponseWriter, r *http.Request) error {
 			h.cfg.Metrics.ServeHTTP(w, r)
@@ -191,14 +191,14 @@ func (h *Handler) registerProtected() {
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h.hardened(h.mux).ServeHTTP(w, r)
+	h.hardened(http.HandlerFunc(h.route)).ServeHTTP(w, r)
 }
 
 // hardened sets the security headers and the write deadline before it calls next.
 func (h *Handler) hardened(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		Harden(w.Header())
-		// Disconnect slow clients. Event streams extend this deadline.
+		// Disconnect slow clients. Log streams extend this deadline.
 		err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 		if err != nil && !errors.Is(err, http.ErrNotSupported) {
 			h.cfg.Logger.Debug("failed to set write deadline", "err", err)

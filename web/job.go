@@ -35,10 +35,11 @@ type jobBody struct {
 	Timeline  timeline
 	Tail      *logTail // nil if there is no log that the viewer may read
 	// Attempts and Apps are the newest of a cluster-mode driver. OlderApps counts the applications left out.
-	Attempts  table[api.ExecutorView]
-	Apps      []api.JobView
-	OlderApps int
-	Executors table[api.ExecutorView]
+	Attempts   table[api.ExecutorView]
+	Apps       []api.JobView
+	OlderApps  int
+	Executors  table[api.ExecutorView]
+	Unrecorded unrecorded
 	// Origins says which attempt each application belongs to. It is nil unless the job has had several of either.
 	Origins map[model.JobID]string
 	States  []string
@@ -90,6 +91,11 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 	}
 	if tail, ok := logTailOf(job); ok {
 		b.Tail = &tail
+	}
+	b.Unrecorded = h.unrecordedOf(readerOf(r), job)
+	if b.Unrecorded.Blamed != nil && b.Tail != nil && job.Driver == nil {
+		b.Tail.Process = *b.Unrecorded.Blamed
+		b.Tail.Whose = fmt.Sprintf("executor %d", b.Tail.Process.ID)
 	}
 	executors := newestFirst(job.Executors)
 	if len(executors) == 1 {

@@ -186,5 +186,5 @@ func TestJobPage_LeavesReadingTheLogToTheBrowser(t *testing.T) {
 	s.snap.Cluster.Jobs[0].Kind = model.KindSpark
 	h := handlerOf(s, func(c *Config) { c.Source = noLogReads{s, t} })
 	wants(t, get(t, h, "/jobs/"+someApp), "of executor 1 on", `data-tail="/v1/logs/`+someApp+`/1/stderr" hidden`, "it is where the driver was started")
-	wants(t, get(t, h, endedDriver), `data-tail="/v1/logs/driver-20261130120000-0000/0/stdout" data-exited`)
+	wants(t, get(t, h, endedDriver), `data-tail="/v1/logs/driver-20261130120000-0000/0/stdout" hidden`, "<h2 data-exited>")
 }

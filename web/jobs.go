@@ -24,8 +24,7 @@ type jobsBody struct {
 	// State and Since are the choices in the filter, among States and Periods. An empty State means active jobs.
 	State, Since    string
 	States, Periods []string
-	// First and Next are the URLs of other pages. They are empty if there is no such page.
-	First, Next string
+	tokenPager
 	// Sorted is set if the viewer has chosen an order. It has only the matches that fit one response of the Source.
 	Sorted *table[api.JobView]
 }
@@ -43,14 +42,14 @@ func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) erro
 	if sorted {
 		req.Page = api.Page{PageSize: api.MaxPageSize}
 	}
-	list, err := h.cfg.Source.Jobs(readerOf(r), req)
+	list, err := h.listJobs(readerOf(r), req)
 	if err != nil {
 		return err
 	}
 
 	b := jobsBody{
 		JobsResponse: list, Request: req, Query: q, State: q.State, Since: q.values.Get("since"),
-		States: texts(model.JobStates()),
+		States: texts(api.JobFilterStates()),
 	}
 	b.Periods = periodsWith(b.Since, "1h", "1d", "7d", "30d")
 	if req.State == "" && req.IncludesTerminated() {
@@ -61,11 +60,32 @@ func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) erro
 		b.Sorted = new(page(list.Jobs, q, func(*api.JobView) string { return "" }, nil, orders))
 		b.Jobs = b.Sorted.Rows
 	} else {
-		b.First, b.Next = q.tokenLinks(req.PageToken, list.NextPageToken)
+		b.tokenPager = q.tokenPager(req.PageToken, list.NextPageToken)
 	}
 	h.addCrashReasons(readerOf(r), b.Jobs)
 	h.render(w, r, http.StatusOK, "jobs", frame{Title: "Jobs", Nav: "jobs", Snap: s, Body: b})
 	return nil
+}
+
+// listJobs is Source.Jobs, but OldestAt is always about the whole history unless HistoryFull is set. It is empty if
+// that time is not known.
+func (h *Handler) listJobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error) {
+	if req.User == "" || !req.IncludesTerminated() {
+		return h.cfg.Source.Jobs(who, req)
+	}
+	whole, err := h.cfg.Source.Jobs(who, api.JobsRequest{Brief: true, Page: api.Page{PageSize: 1}})
+	if err != nil {
+		return whole, err
+	}
+	list, err := h.cfg.Source.Jobs(who, req)
+	switch {
+	case list.HistoryFull:
+	case whole.HistoryFull: // only other users have lost records
+		list.OldestAt = ""
+	default:
+		list.OldestAt = whole.OldestAt
+	}
+	return list, err
 }
 
 // addCrashReasons gives each row of a job that keeps crashing the reason of its last failure.
@@ -96,7 +116,9 @@ func jobNote(job api.JobView) string {
 // jobsRequestOf returns the filters in q, without a page.
 func jobsRequestOf(q query, now time.Time) (api.JobsRequest, error) {
 	req := api.JobsRequest{User: q.User(), Name: q.values.Get("name"), Queue: q.values.Get("queue")}
-	if q.State == stateAll {
+	_, notAnID := model.JobID(req.Name).Number()
+	seeksOneJob := notAnID == nil && q.State == "" // which may have ended
+	if q.State == stateAll || seeksOneJob {
 		req.All = true
 	} else {
 		req.State = model.JobState(q.State)

@@ -1,7 +1,9 @@
 package web
 
 import (
+	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -15,9 +17,11 @@ func TestJobsPage_HasTheFiltersOfTheCLI(t *testing.T) {
 	s := newFake()
 	h, firstPage := handlerOf(s), api.Page{PageSize: PageRows}
 	for query, want := range map[string]api.JobsRequest{
-		"":              {Page: firstPage},
-		"state=all":     {All: true, Page: firstPage},
-		"state=waiting": {State: model.JobWaiting, Page: firstPage},
+		"":                {Page: firstPage},
+		"state=all":       {All: true, Page: firstPage},
+		"state=crashing":  {State: api.StateCrashing, Page: firstPage},
+		"name=" + someApp: {Name: someApp, All: true, Page: firstPage},
+		"state=waiting":   {State: model.JobWaiting, Page: firstPage},
 		"user=Ada&name=ETL&queue=batch&state=failed&since=7d&rows=2&page_token=this": {
 			User: "Ada", Name: "ETL", Queue: "batch", State: model.JobFailed, Page: api.Page{PageSize: 2, PageToken: "this"},
 			SinceMs: s.snap.Taken.Add(-7 * 24 * time.Hour).UnixMilli(),
@@ -27,7 +31,7 @@ func TestJobsPage_HasTheFiltersOfTheCLI(t *testing.T) {
 			t.Errorf("%q: got the request %+v, want %+v", query, s.jobsAsked, want)
 		}
 	}
-	wants(t, get(t, h, "/jobs?state=failed&since=7d"), "<option selected>FAILED", `"7d" selected`)
+	wants(t, get(t, h, "/jobs?state=failed&since=7d"), "<option selected>FAILED", "<option>CRASHING", `autocomplete="off"`, `"7d" selected`)
 	wants(t, get(t, h, "/jobs?since=90m"), `"all" selected`, `"90m" selected`)
 	for _, query := range []string{"state=asleep", "since=soon", "since=-1h"} {
 		if code := request(h, http.MethodGet, "/jobs?"+query).Code; code != http.StatusBadRequest {
@@ -49,7 +53,7 @@ func TestJobsPage_PagesKeepTheFilter(t *testing.T) {
 	t.Parallel()
 	page := get(t, handlerOf(newFake()), "/jobs?user=ada&state=all&rows=2&page_token=this")
 	const filter = "rows=2&amp;state=all&amp;user=ada"
-	wants(t, page, `href="/jobs?`+filter+`">← first page`, `href="/jobs?page_token=next&amp;`+filter+`">next`)
+	wants(t, page, `href="/jobs?`+filter+`">first page`, `href="/jobs?page_token=next&amp;`+filter+`">next`)
 }
 
 func TestJobsPage_SaysWhyJobsWait(t *testing.T) {
@@ -123,4 +127,64 @@ func TestJobPages_KeepJobIDsAndOmitTheReasonOfSuccess(t *testing.T) {
 	wants(t, get(t, handlerOf(s), endedApp), `class="reason">replaced by `+someApp+"<")
 	job.State, job.Reason = model.JobFinished, "the command succeeded"
 	lacks(t, get(t, handlerOf(s), "/jobs?state=all"), job.Reason)
+}
+
+func TestTokenPager_LeadsBackToEachPage(t *testing.T) {
+	t.Parallel()
+	open := func(target string, want int) tokenPager {
+		t.Helper()
+		r := httptest.NewRequest(http.MethodGet, target, http.NoBody)
+		token := r.URL.Query().Get("page_token")
+		p := readQuery(r).tokenPager(token, fmt.Sprint("token", want+1))
+		if rightToken := token == fmt.Sprint("token", want) || want == 1; !rightToken || p.PageNumber != want {
+			t.Fatalf("%s is page %d, want %d", target, p.PageNumber, want)
+		}
+		return p
+	}
+	p := open("/jobs", 1)
+	for n := 2; n <= 5; n++ {
+		p = open(p.Next, n)
+	}
+	for n := 4; n >= 1; n-- {
+		p = open(p.Prev, n)
+	}
+	for n := 2; n <= 1000; n++ {
+		p = open(p.Next, n)
+	}
+	if open(p.Prev, 999); len(p.Next) > 2*maxTrailBytes {
+		t.Errorf("a link has %d bytes", len(p.Next))
+	}
+	wants(t, get(t, handlerOf(newFake()), "/jobs?page=2&page_token=this"), "page 2", `rel="prev" href="/jobs"`)
+}
+
+func TestJobsPage_OldestJobIsThatOfTheWholeHistory(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.oldestAt = map[string]string{"": "2026-11-24T08:00:00Z", "ada": "2026-11-30T11:00:00Z"}
+	wants(t, get(t, handlerOf(s), "/jobs?state=all&user=ada"), "The oldest job in the history ended 6 days ago")
+}
+
+func TestJobPage_LinksToTheLogsOfEvictedExecutors(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	job := &s.snap.Ended[0]
+	last := s.executors(job.ID)[0]
+	last.ID = 99
+	job.Evicted, job.Reason = true, "a task failed in executor 0 on alpha"
+	job.Executors, job.EndedExecutors = []api.ExecutorView{last}, map[model.Cause]int{model.CauseKill: 100}
+	page := pageAs(s, "ada", model.RoleSubmitter, endedApp)
+	inOrder(t, page, "End of the log <small>of executor 0<", `data-tail="/v1`+LogPath(job.ID, 0, "stderr"),
+		`Executor 0: <span class="links"><a href="`+LogPath(job.ID, 0, "stdout"), "names this executor", "Executor 98:", "78 more")
+	lacks(t, pageAs(s, "bob", model.RoleSubmitter, endedApp), "/logs/")
+}
+
+func TestUnknownAddress_GetsAPage(t *testing.T) {
+	t.Parallel()
+	for _, h := range []*Handler{handlerOf(newFake()), guarded()} {
+		w := request(h, http.MethodGet, "/no/<such>")
+		if w.Code != http.StatusNotFound {
+			t.Errorf("got the status %d, want 404", w.Code)
+		}
+		wants(t, w.Body.String(), "there is no page at", "&lt;such&gt;", `<a href="/">Overview`)
+	}
 }

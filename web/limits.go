@@ -17,10 +17,15 @@ const (
 	overviewRows    = 5
 	overviewFewRows = 3
 
+	// maxFailures limits the failed jobs that the overview page counts.
+	maxFailures = 200
+	// maxUnrecorded limits the processes without a record whose logs a job's page links to.
+	maxUnrecorded = 20
+	// maxTrailBytes limits the tokens of earlier pages in the URL of a list.
+	maxTrailBytes = 2 << 10
+
 	// maxRequests limits concurrent requests. Others wait up to limit.MaxWait and then get a 429.
 	maxRequests = 16
-	// maxViewers limits event streams. Further browsers fall back to polling.
-	maxViewers = 64
 	// maxLogReads limits concurrent log reads.
 	maxLogReads = 16
 	// maxLogStreams limits concurrent requests for a whole log, which may last as long as its executor.
@@ -79,13 +84,8 @@ const (
 	maxMarks      = 40
 	maxMarkReason = 160
 
-	// liveGap is the minimum interval between events. Changes within it are coalesced.
-	liveGap = 500 * time.Millisecond
-	// liveTick is the polling interval for changes outside the Raft log, such as leader loss.
-	liveTick = time.Second
-	// livePing is the keepalive interval of an idle stream.
-	livePing = 15 * time.Second
-	// writeTimeout and eventTimeout limit the write of a response and of one event.
+	// wakeGap is the minimum interval at which a request that waits for a change checks the state.
+	wakeGap = 500 * time.Millisecond
+	// writeTimeout limits the write of a response.
 	writeTimeout = 30 * time.Second
-	eventTimeout = 5 * time.Second
 )

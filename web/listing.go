@@ -22,6 +22,7 @@ type query struct {
 
 	path   string
 	values url.Values
+	trail  string // see tokenPager
 }
 
 // readQuery parses the parameters of a list. Links to other pages also keep the parameters in more.
@@ -31,7 +32,7 @@ func readQuery(r *http.Request, more ...string) query {
 		Text:  strings.ToLower(trim(v.Get("q"), maxQuery)),
 		State: strings.ToUpper(trim(v.Get("state"), maxQuery)),
 		Sort:  trim(v.Get("sort"), maxQuery),
-		Page:  1, Rows: PageRows, path: r.URL.Path, values: url.Values{},
+		Page:  1, Rows: PageRows, path: r.URL.Path, values: url.Values{}, trail: v.Get("trail"),
 	}
 	if n, err := strconv.Atoi(v.Get("page")); err == nil && n > 1 {
 		q.Page = n
@@ -70,16 +71,50 @@ func (q query) with(name, value string) string {
 	return q.path + "?" + v.Encode()
 }
 
-// tokenLinks returns the URLs of the first and the next page of a list that the Source divides into pages. Each is
-// empty if there is no such page.
-func (q query) tokenLinks(token, nextToken string) (first, next string) {
+// tokenPager has the position and the links of a list that the Source divides into pages. A URL is empty if there is
+// no such page.
+type tokenPager struct {
+	PageNumber        int // from 1; 0 if there is only one page, or if the URL does not say
+	First, Prev, Next string
+}
+
+// tokenPager returns the pager of the page with token. Tokens lead only forward, so each link carries those of the
+// pages before its own in the parameter trail, the nearest first.
+func (q query) tokenPager(token, nextToken string) (p tokenPager) {
+	link := func(number int, token, trail string) string {
+		other := query{path: q.path, values: maps.Clone(q.values)}
+		if number > 1 {
+			other.values.Set("page", strconv.Itoa(number))
+		}
+		if number > 1 && trail != "" {
+			other.values.Set("trail", trail)
+		}
+		return other.with("page_token", token)
+	}
+	trail := ""
+	switch {
+	case token == "" && nextToken != "":
+		p.PageNumber = 1
+	case token != "" && q.Page > 1:
+		p.PageNumber, trail = q.Page, q.trail
+	}
 	if token != "" {
-		first = q.with("page_token", "")
+		p.First = link(1, "", "")
+	}
+	if p.PageNumber == 2 {
+		p.Prev = p.First
+	} else if trail != "" {
+		previous, earlier, _ := strings.Cut(trail, ".")
+		p.Prev = link(p.PageNumber-1, previous, earlier)
 	}
 	if nextToken != "" {
-		next = q.with("page_token", nextToken)
+		trail = strings.Trim(token+"."+trail, ".")
+		if len(trail) > maxTrailBytes {
+			trail = trail[:max(0, strings.LastIndexByte(trail[:maxTrailBytes], '.'))]
+		}
+		p.Next = link(p.PageNumber+1, nextToken, trail)
 	}
-	return first, next
+	return p
 }
 
 // User returns the parameter user, if the list has it.

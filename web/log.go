@@ -97,14 +97,16 @@ type logBody struct {
 	// Text, Marked and After are the output. Marked is the line that a search has found, if any.
 	Text, Marked, After string
 
-	Tail  bool   // the page shows the end of the log
-	Older string // link, "" at the beginning
-	Newer string // link, "" at the end
-	Raw   string
-	Link  string
+	Tail    bool   // the page shows the end of the log
+	Missing string // missingLogText if there is no log
+	Older   string // link, "" at the beginning
+	Newer   string // link, "" at the end
+	Raw     string
+	Link    string
 }
 
-// logPage shows the tail of a log, the part that starts at ?offset=, or the part around the line at ?line=.
+// logPage shows the tail of a log, the part that starts at ?offset=, the part that ends at ?before=, or the part
+// around the line at ?line=. Pages begin and end with whole lines, unless a line is longer than a page.
 func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	req, err := h.logRequestOf(r)
 	if err != nil {
@@ -114,35 +116,63 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	given := r.URL.Query().Get("offset") != ""
-	line, err := strconv.ParseInt(r.URL.Query().Get("line"), 10, 64)
-	marked := err == nil && line >= 0
-	if marked {
-		req.Offset, given = max(0, line-hitLead), true
-	} else if !given {
-		req.Offset = -logPage
+	line, marked := offsetParameter(r, "line")
+	before, backward := offsetParameter(r, "before")
+	forward, tail := r.URL.Query().Get("offset") != "", false
+	switch {
+	case marked:
+		req.Offset, backward = max(0, line-hitLead), false
+	case backward:
+		req.Offset = max(0, before-logPage)
+	case !forward:
+		req.Offset, tail = -logPage, true
 	}
+	link := LogPath(req.Ref.Job, req.Ref.Executor, string(req.Stream))
+	b := logBody{Tail: tail, Link: link, Raw: "/v1" + link}
 	part, err := h.readLog(r, req, logPage)
-	if err != nil {
+	if isMissingLog(err) {
+		part, b.Missing = logPart{Ref: req.Ref, Stream: req.Stream}, missingLogText
+	} else if err != nil {
 		return err
 	}
-	link := LogPath(part.Ref.Job, part.Ref.Executor, string(part.Stream))
-	b := logBody{
-		logPart: part, Text: string(part.Text), Tail: !given, Link: link, Raw: "/v1" + link,
+	hasMore := !tail && len(part.Text) == logPage
+	switch {
+	case marked:
+		part.startAtLine(line)
+	case backward:
+		hasMore = hasMore || part.To > before
+		part.endAt(before)
+		part.startAtLine(part.To - 1)
+	case tail:
+		part.dropUnfinishedColor()
+		part.startAtLine(part.To - 1)
 	}
+	if hasMore && !backward {
+		part.endAtLine(line)
+	}
+	b.logPart, b.Text = part, string(part.Text)
 	if marked && part.From <= line && line < part.To {
 		b.Text, b.Marked, b.After = splitAtLine(part.Text, int(line-part.From))
 	}
+	b.Text, b.Marked, b.After = withoutColors(b.Text), withoutColors(b.Marked), withoutColors(b.After)
 	if part.From > 0 && !part.Truncated {
-		b.Older = fmt.Sprintf("%s?offset=%d", link, max(0, part.From-logPage))
+		b.Older = fmt.Sprintf("%s?before=%d", link, part.From)
 	}
-	fullPage := given && len(part.Text) == logPage
-	if fullPage || part.Gap {
+	if hasMore || part.Gap {
 		b.Newer = fmt.Sprintf("%s?offset=%d", link, part.To)
 	}
 	title := part.Ref.String() + " " + string(part.Stream)
 	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: "jobs", Snap: snap, Body: b})
 	return nil
+}
+
+// offsetParameter returns a parameter that is an offset in a log, or 0 and false.
+func offsetParameter(r *http.Request, name string) (int64, bool) {
+	n, err := strconv.ParseInt(r.URL.Query().Get(name), 10, 64)
+	if err != nil || n < 0 {
+		return 0, false
+	}
+	return n, true
 }
 
 // splitAtLine returns the line of text that contains the byte at, and what comes before and after that line.

@@ -1,11 +1,17 @@
 package web
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -23,12 +29,13 @@ func TestLogPage_Pagination(t *testing.T) {
 	s.log = b.String() // 440,000 bytes
 	h := handlerOf(s)
 	page := get(t, h, someLog)
-	wants(t, page, "line 39999", "bytes 374\u202f464 to 440\u202f000", `data-follow="/v1`+someLog+`"`, `data-next="440000"`, `href="`+someLog+`?offset=308928"`)
+	wants(t, page, "line 39999", "bytes 374\u202f473 to 440\u202f000", `data-follow="/v1`+someLog+`"`, `data-next="440000"`,
+		`href="`+someLog+`?before=374473"`, `href="`+someLog+`?offset=0">start`)
 	if strings.Contains(page, "line 34000\n") || len(page) > logPage+20_000 {
 		t.Errorf("page has %d bytes, want only the tail", len(page))
 	}
-	older := get(t, h, someLog+"?offset=308928")
-	wants(t, older, "bytes 308\u202f928 to 374\u202f464", `href="`+someLog+`?offset=374464"`, `href="`+someLog+`?offset=243392"`)
+	older := get(t, h, someLog+"?before=374473")
+	wants(t, older, "bytes 308\u202f946 to 374\u202f473", `href="`+someLog+`?offset=374473"`, `href="`+someLog+`?before=308946"`)
 	if strings.Contains(older, "data-follow") {
 		t.Error("follow is offered in the middle of a log")
 	}
@@ -102,4 +109,142 @@ func TestLogs_RevokedTokenAbortsStream(t *testing.T) {
 		}
 	}()
 	request(handlerOf(s, func(c *Config) { c.Gate = &countingGate{left: 2} }), http.MethodGet, "/v1"+someLog)
+}
+
+// deadlineRecorder fails a write that has a deadline.
+type deadlineRecorder struct {
+	*httptest.ResponseRecorder
+	deadline time.Time
+}
+
+func (r *deadlineRecorder) SetWriteDeadline(t time.Time) error {
+	r.deadline = t
+	return nil
+}
+
+func (r *deadlineRecorder) Write(p []byte) (int, error) {
+	if !r.deadline.IsZero() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return r.ResponseRecorder.Write(p)
+}
+
+// stalledRecorder blocks a write until it has a deadline.
+type stalledRecorder struct {
+	*httptest.ResponseRecorder
+	expired chan struct{}
+}
+
+func (r stalledRecorder) SetWriteDeadline(t time.Time) error {
+	if !t.IsZero() && !t.After(time.Now()) {
+		close(r.expired)
+	}
+	return nil
+}
+
+func (r stalledRecorder) Write([]byte) (int, error) {
+	<-r.expired
+	return 0, os.ErrDeadlineExceeded
+}
+
+func TestLogs_RevokedTokenEndsAStalledStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer func() {
+			if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
+				t.Errorf("got %v, want the stream aborted", err)
+			}
+		}()
+		h := handlerOf(newFake(), func(c *Config) { c.Gate = &countingGate{left: 4} })
+		w := stalledRecorder{httptest.NewRecorder(), make(chan struct{})}
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/v1"+someLog, http.NoBody))
+	})
+}
+
+func TestLogs_RevokedTokenEndsAStreamWithoutOutput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := handlerOf(newFake(), func(c *Config) { c.Gate = &countingGate{left: 4} })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		w, unplaced := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}, "http://localhost/v1/logs/"+someApp+"/99/stdout?follow=1"
+		h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, unplaced, http.NoBody))
+		if w.Code != http.StatusUnauthorized || ctx.Err() != nil {
+			t.Errorf("got status %d and %v, want 401 before the reader gives up", w.Code, ctx.Err())
+		}
+		if !w.deadline.After(time.Now()) {
+			t.Error("the write deadline has passed, so the reader never gets that status")
+		}
+	})
+}
+
+func TestLogs_StreamWaitsForASlowReader(t *testing.T) {
+	s, w := newFake(), &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
+	handlerOf(s).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/v1"+someLog, http.NoBody))
+	if got := w.Body.String(); got != s.log {
+		t.Errorf("got %q, want %q", got, s.log)
+	}
+}
+
+func TestLogPage_PagesHaveWholeLinesAndJoinToTheLog(t *testing.T) {
+	text := regexp.MustCompile(`(?s)<pre tabindex="0" data-log>\n(.*)</pre>`)
+	for name, log := range map[string]string{
+		"short lines": strings.Repeat("a line of 19 bytes\n", 10_000),
+		"long lines":  "first\n" + strings.Repeat("x", 3*logPage) + "\n\nlast\n",
+	} {
+		s := newFake()
+		s.log = log
+		h := handlerOf(s)
+		for label, target := range map[string]string{"newer →": someLog + "?offset=0", "← older": someLog} {
+			link, joined := regexp.MustCompile(`href="([^"]*)">`+label), ""
+			for next := []string{"", target}; next != nil; {
+				page := get(t, h, next[1])
+				shown := text.FindStringSubmatch(page)[1]
+				if name == "short lines" && len(shown)%19 != 0 {
+					t.Errorf("%s divides a line", next[1])
+				}
+				if label == "← older" {
+					shown, joined = joined, shown
+				}
+				joined, next = joined+shown, link.FindStringSubmatch(page)
+			}
+			if joined != log {
+				t.Errorf("%s, following %q: got %d bytes, want the log's %d", name, label, len(joined), len(log))
+			}
+		}
+	}
+}
+
+func TestLogPages_DropColorCodes(t *testing.T) {
+	s := newFake()
+	s.log = "\x1b[1;31mERROR\x1b[0m\x1b[K: \x1b[2J\n\x1b[3"
+	h := handlerOf(s)
+	wants(t, get(t, h, someLog), `ERROR: \x1b[2J`+"\n</pre>")
+	lacks(t, get(t, h, someLog+"/search?q=error"), "31m", "[0m")
+	w := request(h, http.MethodGet, "/v1"+someLog+"?limit=99", header("Hearth-Log-Escape", "1"))
+	if got, next := w.Body.String(), w.Header().Get("Hearth-Log-Next"); got != `ERROR: \x1b[2J`+"\n" || next != fmt.Sprint(len(s.log)-3) {
+		t.Errorf("got %q up to %s, want no colors, and the unfinished code left to the next read", got, next)
+	}
+	if got := get(t, h, "/v1"+someLog); got != s.log {
+		t.Errorf("the plain text is %q, want it unchanged", got)
+	}
+}
+
+func TestLogPages_MissingLogIsNoError(t *testing.T) {
+	s := newFake()
+	s.logErr = fmt.Errorf("%w; %w", model.ErrNotFound, ErrNotArchived)
+	h := handlerOf(s)
+	page := get(t, h, someLog)
+	wants(t, page, "No output.")
+	lacks(t, page, "plain text")
+	lacks(t, get(t, h, "/jobs/"+someApp+"/search?q=x"), "could not be read")
+	w := request(h, http.MethodGet, "/v1"+someLog+"?limit=9", header("Hearth-Log-Escape", "1"))
+	if w.Code != http.StatusOK || w.Header().Get("Hearth-Log-Missing") == "" {
+		t.Errorf("for a job's page: got the status %d and the header %v", w.Code, w.Header())
+	}
+	if code := request(h, http.MethodGet, "/v1"+someLog+"?limit=9").Code; code != http.StatusNotFound {
+		t.Errorf("for a program: got the status %d, want 404", code)
+	}
+	s.logErr = fmt.Errorf("%w; %w", model.ErrUnavailable, ErrNotArchived)
+	if code := request(h, http.MethodGet, someLog).Code; code != http.StatusServiceUnavailable {
+		t.Errorf("while the worker is down: got the status %d, want 503", code)
+	}
 }

@@ -40,6 +40,8 @@ type searchedLog struct {
 	Lines int // counts all lines that match
 	// Cut is set if the log is longer than its share, and Incomplete if some of that share was deleted or lost.
 	Cut, Incomplete bool
+	// Missing is set if the process wrote nothing, or its log is gone.
+	Missing bool
 	// Late is set if the search ran out of time before the end of this log. Err is any other failure to read it.
 	Late bool
 	Err  error
@@ -60,7 +62,8 @@ func (l *searchedLog) add(hit logsearch.Hit, maxHits int) {
 		before, after := hit.Excerpt().Context()
 		l.Hits = append(l.Hits, logHit{
 			Offset: hit.Offset, Match: string(hit.Match),
-			Before: strings.ToValidUTF8(before, ""), After: strings.ToValidUTF8(after, ""),
+			Before: withoutColors(strings.ToValidUTF8(before, "")),
+			After:  withoutColors(strings.ToValidUTF8(after, "")),
 		})
 	}
 }
@@ -71,7 +74,7 @@ func (l searchedLog) Path() string { return LogPath(l.Ref.Job, l.Ref.Executor, s
 // searchSummary counts the results of a search.
 type searchSummary struct {
 	Lines, Matched, Cut, Incomplete, Late int // all but Lines count logs
-	Unreadable                            int
+	Missing, Unreadable                   int
 	FirstError                            string
 }
 
@@ -88,6 +91,7 @@ func (b searchBody) Summary() searchSummary {
 		count(&sum.Matched, log.Lines > 0)
 		count(&sum.Cut, log.Cut)
 		count(&sum.Incomplete, log.Incomplete)
+		count(&sum.Missing, log.Missing)
 		count(&sum.Late, log.Late)
 		count(&sum.Unreadable, log.Err != nil)
 		if log.Err != nil && sum.FirstError == "" {
@@ -154,21 +158,7 @@ func (h *Handler) showSearch(w http.ResponseWriter, r *http.Request, subject str
 func (h *Handler) processesToSearch(
 	who api.Reader, job api.JobView,
 ) (list []logsearch.Process, omitted, omittedApps int) {
-	executorsOf := func(v api.JobView) logsearch.Part {
-		return logsearch.Part{ID: v.ID, Recorded: v.Executors, Evicted: max(0, executorsEver(v)-len(v.Executors))}
-	}
-	parts := []logsearch.Part{executorsOf(job)}
-	if job.Driver != nil {
-		parts[0] = logsearch.Part{ID: job.ID, Recorded: job.Attempts, Evicted: job.EvictedAttempts}
-		omittedApps = len(job.Apps)
-		// The view of the whole job does not say how many executors each application has had.
-		for _, id := range job.Apps[max(0, len(job.Apps)-maxSearchApps):] {
-			if app, err := h.cfg.Source.AppRecord(who, id); err == nil && who.Sees(app.Ownership()) {
-				parts = append(parts, executorsOf(app))
-				omittedApps--
-			}
-		}
-	}
+	parts, omittedApps := h.partsOf(who, job)
 	for _, part := range parts {
 		omitted += max(0, part.Evicted-maxSearchProcesses)
 	}
@@ -177,6 +167,24 @@ func (h *Handler) processesToSearch(
 	list, rest := logsearch.Prefer(list, maxSearchProcesses)
 	slices.SortFunc(list, logsearch.ByInterest)
 	return list, omitted + len(rest), omittedApps
+}
+
+// partsOf returns the attempts of a job's driver, if it has one, and the executors of its latest maxSearchApps.
+func (h *Handler) partsOf(who api.Reader, job api.JobView) (parts []logsearch.Part, omittedApps int) {
+	executorsOf := func(v api.JobView) logsearch.Part {
+		return logsearch.Part{ID: v.ID, Recorded: v.Executors, Evicted: max(0, executorsEver(v)-len(v.Executors))}
+	}
+	if job.Driver == nil {
+		return []logsearch.Part{executorsOf(job)}, 0
+	}
+	parts = []logsearch.Part{{ID: job.ID, Recorded: job.Attempts, Evicted: job.EvictedAttempts}}
+	// The view of the whole job does not say how many executors each application has had.
+	for _, id := range job.Apps[max(0, len(job.Apps)-maxSearchApps):] {
+		if app, err := h.cfg.Source.AppRecord(who, id); err == nil && who.Sees(app.Ownership()) {
+			parts = append(parts, executorsOf(app))
+		}
+	}
+	return parts, len(job.Apps) - (len(parts) - 1)
 }
 
 // search looks for the parameter q in b.Logs, which share maxSearchBytes and maxSearchHits equally. It ends the
@@ -229,6 +237,8 @@ func (h *Handler) searchEnd(ctx context.Context, who api.Reader, log *searchedLo
 	m.Flush()
 	switch {
 	case err == nil, errors.Is(err, errLimitReached):
+	case isMissingLog(err):
+		log.Missing = true
 	case ctx.Err() != nil:
 		log.Late = true
 	default:

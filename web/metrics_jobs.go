@@ -82,7 +82,7 @@ func namedJobGauges() []gauge {
 		}),
 		job("hearth_schedule_next_due_timestamp_seconds", "The schedule's next due time; absent while it is paused.",
 			func(j *model.NamedJob) (float64, bool) {
-				if j.Schedule == nil || j.Schedule.Paused {
+				if j.Schedule == nil || j.Schedule.Paused || j.Schedule.After != "" {
 					return 0, false
 				}
 				return secondsOf(j.Schedule.NextDueWall), true
@@ -90,7 +90,7 @@ func namedJobGauges() []gauge {
 		job("hearth_schedule_last_due_timestamp_seconds",
 			"The time up to which the schedule starts no more runs; in the future only after a wrong clock.",
 			func(j *model.NamedJob) (float64, bool) {
-				if j.Schedule == nil {
+				if j.Schedule == nil || j.Schedule.After != "" {
 					return 0, false
 				}
 				return secondsOf(j.Schedule.LastDueWall), true
@@ -143,7 +143,7 @@ func dueSinceSuccess(j *model.NamedJob) (n int64) {
 		first, last, count := run.Due.FirstWall, run.Due.LastWall, int64(run.DueCount)
 		switch {
 		case run.State == model.RunPaused, count == 0, last <= j.LastSuccessWall:
-		case j.Schedule != nil && last > j.Schedule.LastDueWall: // from a deleted schedule and a wrong clock
+		case j.Schedule != nil && j.Schedule.After == "" && last > j.Schedule.LastDueWall: // from a wrong clock
 		case first > j.LastSuccessWall:
 			n += count
 		default: // a long run has succeeded between two skips; assume that the due times are evenly spaced

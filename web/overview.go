@@ -13,9 +13,10 @@ import (
 
 // overviewBody is the first page: the cluster's health, the viewer's own work, and then the cluster.
 type overviewBody struct {
-	Totals  Totals
-	Own     *ownWork      // nil for an operator or viewer who has none
-	Cluster *clusterParts // nil for a submitter
+	Totals   Totals
+	Own      *ownWork      // nil for an operator or viewer who has none
+	Cluster  *clusterParts // nil for a submitter
+	Failures failures
 }
 
 // clusterParts is what those who watch over the cluster see.
@@ -62,6 +63,10 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		if err != nil {
 			return err
 		}
+	}
+	body.Failures, err = h.recentFailures(who, s)
+	if err != nil && !errors.Is(err, model.ErrUnavailable) { // the banner explains a master without a cluster
+		return err
 	}
 	f := frame{Title: "Overview", Nav: "overview", Snap: s}
 	if who.Role != model.RoleSubmitter || body.Own == nil {
@@ -262,6 +267,7 @@ func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) 
 				Name: j.Key.Name, User: j.Key.Owner, Queue: run.Queue, Paused: j.Schedule.Paused,
 				Runs: []api.RunView{{
 					ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount, Extra: run.Extra,
+					StoppedBy: run.StoppedBy,
 					LastDueAt: model.RFC3339(run.Due.LastWall), EndedAt: model.RFC3339(run.EndedWall),
 				}},
 			}}
@@ -294,12 +300,12 @@ func attentionLink(item attention.Item) string {
 			return "/workers"
 		}
 		return "/workers/" + subject
-	case attention.JobCrashing:
+	case attention.JobCrashing, attention.JobUnhealthy:
 		if item.Omitted > 0 {
 			return "/jobs"
 		}
 		return "/jobs/" + subject
-	case attention.ScheduleFailing:
+	case attention.ScheduleFailing, attention.ScheduleSlow:
 		if item.Omitted > 0 {
 			return "/schedules"
 		}

@@ -56,9 +56,9 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	inOrder(t, page, "The cluster is healthy.", "Your notebook", ">connect</a>", "/proxy/", "sc://m1:15002",
 		"Your jobs", "waiting for memory", "cannot start", "the largest worker offers", "sorting", `pill bad">FAILED`, "no such table",
 		"limited your jobs to 40\u00a0cores", "The cluster<", "of 16 allocated")
-	lacks(t, page, "bob&#39;s job", "10.0.0.1", "attention", "<strong>connect")
-	if got := strings.Count(page, "<section"); got != 3 {
-		t.Errorf("got %d blocks, want the notebook, the jobs and the cluster", got)
+	lacks(t, page, "bob&#39;s job", "10.0.0.1", `data-live="attention"`, "Needs attention", "<strong>connect")
+	if got := strings.Count(page, "<section"); got != 4 {
+		t.Errorf("got %d blocks, want the notebook, the jobs, the failures and the cluster", got)
 	}
 	inOrder(t, pageAs(s, "ada", model.RoleOperator, "/"), "The cluster is healthy.", "Your notebook", "Your jobs", "Needs attention", "bob&#39;s job")
 }
@@ -115,7 +115,7 @@ func TestOverview_ShowsEachProblemOnce(t *testing.T) {
 func TestOverview_NewUserIsToldWhatToTry(t *testing.T) {
 	t.Parallel()
 	s := healthy()
-	wants(t, pageAs(s, "eve", model.RoleSubmitter, "/"), "no jobs yet", "hearth submit", "hearth spark connect start")
+	inOrder(t, pageAs(s, "eve", model.RoleSubmitter, "/"), "no jobs yet", "hearth submit", "hearth spark connect start")
 	for _, role := range []model.Role{model.RoleOperator, model.RoleViewer} {
 		page := pageAs(s, "eve", role, "/")
 		inOrder(t, page, "The cluster is healthy.", "of 16 allocated", "sorting")
@@ -335,4 +335,42 @@ func TestOverview_ReasonOfARunBelongsToTheQueueThatItHad(t *testing.T) {
 			t.Errorf("with a grant on %s: got the reason %q, want %q", queue, got, want)
 		}
 	}
+}
+
+func TestOverview_ShowsTheLastDaysFailuresToEveryone(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	s.snap.Ended[0].Reason = "no such table"
+	for i := range 30 {
+		later := fakeApp(100+i, "loop", model.JobFailed, "", "")
+		if i < 10 {
+			later.State = model.JobFinished
+		}
+		s.snap.Ended = slices.Insert(s.snap.Ended, 0, later)
+	}
+	const failure = `<strong>done</strong></a> (user ada) failed <time`
+	for user, role := range map[string]model.Role{"ada": model.RoleSubmitter, "olga": model.RoleOperator} {
+		inOrder(t, pageAs(s, user, role, "/"), "Failed in the last 24 hours <small>21 jobs", "failed 20 times", failure, "no such table")
+	}
+	for _, role := range []model.Role{model.RoleSubmitter, model.RoleViewer} {
+		page := pageAs(s, "bob", role, "/")
+		wants(t, page, failure)
+		lacks(t, page, "no such table")
+	}
+	if want := s.snap.Taken.Add(-failurePeriod).UnixMilli(); s.jobsAsked.SinceMs != want {
+		t.Errorf("got the failures since %d, want %d", s.jobsAsked.SinceMs, want)
+	}
+	s.snap.Ended = nil
+	lacks(t, pageAs(s, "ada", model.RoleOperator, "/"), "Failed in the last")
+}
+
+func TestOverview_OwnFailureOutlastsAFloodOfOthers(t *testing.T) {
+	t.Parallel()
+	s := healthy()
+	for i := range maxFailures {
+		other := fakeApp(100+i, fmt.Sprint("job", i), model.JobFailed, "", "")
+		other.User = "bob"
+		s.snap.Ended = slices.Insert(s.snap.Ended, 0, other)
+	}
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "more than 200 jobs", "<strong>done", "<strong>job199")
 }

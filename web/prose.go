@@ -19,7 +19,8 @@ type phrase struct {
 
 var backticked = regexp.MustCompile("`[^`]+`")
 
-// phrasesOf splits text at its backticks. A link replaces each command whose output a page also shows.
+// phrasesOf splits text at its backticks. A command whose output a page also shows links to that page.
+// It keeps its words, because it may be part of a job's own error.
 func phrasesOf(text string) []phrase {
 	var out []phrase
 	end := 0
@@ -40,26 +41,27 @@ func phrasesOf(text string) []phrase {
 // can reach a link.
 var jobCommand = regexp.MustCompile(`^hearth (logs|why|job show) ((?:app|driver)-\d{14}-\d+(?:/\d+)?)$`)
 
-// linksOfCommand returns links to the pages that show what a command prints, or nil if there is no such page.
+// linksOfCommand returns a command as a link to the page that shows what it prints, or nil if there is no such page.
 func linksOfCommand(command string) []phrase {
-	lists := map[string]phrase{
-		"hearth status":         {Text: "the Overview page", Path: "/"},
-		"hearth job list":       {Text: "the Jobs page", Path: "/jobs"},
-		"hearth job list --all": {Text: "the Jobs page", Path: "/jobs?state=all"},
-		"hearth schedule list":  {Text: "the Schedules page", Path: "/schedules"},
-		"hearth worker list":    {Text: "the Workers page", Path: "/workers"},
-		"hearth queue list":     {Text: "the Queues page", Path: "/queues"},
-		"hearth secret list":    {Text: "the Secrets page", Path: "/secrets"},
+	link := func(path string) []phrase { return []phrase{{Text: command, Code: true, Path: path}} }
+	lists := map[string]string{
+		"hearth status":         "/",
+		"hearth job list":       "/jobs",
+		"hearth job list --all": "/jobs?state=all",
+		"hearth schedule list":  "/schedules",
+		"hearth worker list":    "/workers",
+		"hearth queue list":     "/queues",
+		"hearth secret list":    "/secrets",
 	}
-	if link, ok := lists[command]; ok {
-		return []phrase{link}
+	if path, ok := lists[command]; ok {
+		return link(path)
 	}
 	match := jobCommand.FindStringSubmatch(command)
 	if match == nil {
 		return nil
 	}
 	if !strings.Contains(match[2], "/") {
-		return []phrase{{Text: "the page of " + match[2], Path: jobPath(match[2])}}
+		return link(jobPath(match[2]))
 	}
 	ref, err := model.ParseExecutorRef(match[2])
 	if err != nil || match[1] != "logs" {
@@ -69,14 +71,8 @@ func linksOfCommand(command string) []phrase {
 	stream := func(name api.LogStream) phrase {
 		return phrase{Text: string(name), Path: LogPath(ref.Job, ref.Executor, string(name))}
 	}
-	return []phrase{
-		{Text: "the job's logs", Path: jobPath(string(ref.Job)) + "#logs"},
-		{Text: ", or the "},
-		stream(api.LogStdout),
-		{Text: " and "},
-		stream(api.LogStderr),
-		{Text: " of " + processName(ref)},
-	}
+	return append(link(jobPath(string(ref.Job))+"#logs"),
+		phrase{Text: " ("}, stream(api.LogStdout), phrase{Text: ", "}, stream(api.LogStderr), phrase{Text: ")"})
 }
 
 // processName names an executor or a driver's attempt within its application or driver.

@@ -10,15 +10,15 @@ func TestProse_BackticksBecomeCodeOrLinks(t *testing.T) {
 	t.Parallel()
 	logs := func(job, process string) string {
 		path := "/logs/" + job + "/" + process
-		return `<a href="/jobs/` + job + `#logs">the job&#39;s logs</a>, ` +
-			`or the <a href="` + path + `/stdout">stdout</a> and <a href="` + path + `/stderr">stderr</a>`
+		return `<a href="/jobs/` + job + `#logs"><code>hearth logs ` + job + "/" + process + `</code></a> ` +
+			`(<a href="` + path + `/stdout">stdout</a>, <a href="` + path + `/stderr">stderr</a>)`
 	}
 	for text, want := range map[string]string{
 		"lower `--cores` or `<b>`":             "lower <code>--cores</code> or <code>&lt;b&gt;</code>",
-		"see `hearth logs " + someApp + "/3`.": "see " + logs(someApp, "3") + " of executor 3.",
-		"`hearth logs " + someDriver + "/2`":   logs(someDriver, "2") + " of driver attempt 2",
-		"`hearth why " + someApp + "`":         `<a href="/jobs/` + someApp + `">the page of ` + someApp + "</a>",
-		"see `hearth worker list`":             `see <a href="/workers">the Workers page</a>`,
+		"see `hearth logs " + someApp + "/3`.": "see " + logs(someApp, "3") + ".",
+		"`hearth logs " + someDriver + "/2`":   logs(someDriver, "2"),
+		"`hearth why " + someApp + "`":         `<a href="/jobs/` + someApp + `"><code>hearth why ` + someApp + "</code></a>",
+		"see `hearth worker list`":             `see <a href="/workers"><code>hearth worker list</code></a>`,
 		"`hearth kill " + someApp + "`":        "<code>hearth kill " + someApp + "</code>",
 		"`hearth logs //evil.example/1`":       "<code>hearth logs //evil.example/1</code>",
 		"`hearth why " + someApp + "/../../x`": "<code>hearth why " + someApp + "/../../x</code>",

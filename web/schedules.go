@@ -43,6 +43,9 @@ func scheduleRowOf(v api.ScheduleView) scheduleRow {
 // Path returns the path of the schedule's page.
 func (s scheduleRow) Path() string { return schedulePath(s.User, s.Name) }
 
+// StepPath returns the path of the page of another step of the schedule's chain.
+func (s scheduleRow) StepPath(name string) string { return schedulePath(s.User, name) }
+
 // NextAt returns the next due time, or "" if there is none.
 func (s scheduleRow) NextAt() string {
 	if len(s.Next) == 0 {
@@ -91,7 +94,8 @@ func schedulePage(list []scheduleRow, q query) table[scheduleRow] {
 		list, q,
 		func(s *S) string { return string(s.Last.State) },
 		func(s *S) []string {
-			return append([]string{s.Name, s.User, s.Queue, s.Cron, s.TimeZone, s.Notify, s.Last.Reason}, s.Problems...)
+			return append([]string{s.Name, s.User, s.Queue, s.Cron, s.After, s.TimeZone, s.Notify, s.Last.Reason},
+				s.Problems...)
 		},
 		map[string]func(a, b *S) int{
 			"name":  func(a, b *S) int { return cmp.Compare(a.Name, b.Name) },
@@ -105,8 +109,8 @@ func schedulePage(list []scheduleRow, q query) table[scheduleRow] {
 // scheduleBody is a schedule's page.
 type scheduleBody struct {
 	scheduleRow
-	MayChange bool
-	Rows      []runRow // the latest first
+	MayRun, MayDelete bool
+	Rows              []runRow // the latest first
 	// LongestMs is the duration of a bar of full height. Finished counts the successes among the runs that have
 	// Ended, and MedianMs is their median duration.
 	LongestMs, MedianMs int64
@@ -134,7 +138,8 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	if err != nil {
 		return err
 	}
-	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayChange: readerOf(r).MayStart(v.Ownership())}
+	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayRun: readerOf(r).MayRun(v.Ownership())}
+	b.MayDelete = readerOf(r).MayStart(v.Ownership())
 	b.Submission = h.shownSubmission(r, v.Ownership(), api.SubmissionRequest{
 		Schedule: api.ScheduleRef{User: v.User, Name: v.Name},
 	})
@@ -186,7 +191,7 @@ func runMark(state model.RunState) string {
 	return cmp.Or(map[model.RunState]string{
 		model.RunState(model.JobFinished): "✓", model.RunState(model.JobFailed): "✕",
 		model.RunState(model.JobKilled): "■", model.RunActive: "…",
-		model.RunSkipped: "»", model.RunMissed: "!", model.RunPaused: "‖",
+		model.RunSkipped: "»", model.RunMissed: "!", model.RunPaused: "‖", api.RunQueued: "⋯",
 	}[state], "?")
 }
 

@@ -289,3 +289,18 @@ func TestSetSchedule_WarnsLikeTheCLI(t *testing.T) {
 		"job": {"name": "n", "command": ["true"], "max_runtime": "90m"}}`))
 	wants(t, w.Header().Get("Hearth-Warning"), "every 90 minutes", "skip the next one")
 }
+
+func TestSchedule_GridOfAChain(t *testing.T) {
+	t.Parallel()
+	s := scheduleFake()
+	v := &s.schedules[0]
+	v.Chain = &api.ChainView{
+		Steps: []api.ChainStep{{Name: v.Name}, {Name: "<check>", After: v.Name}, {Name: "publish", After: "<check>", Paused: true}},
+		Rows: []api.ChainRow{{DueAt: "2026-11-30T02:00:00Z", Cells: []api.ChainCell{
+			{State: model.RunState(model.JobFailed), ID: someApp}, {State: model.RunSkipped}, {},
+		}}},
+	}
+	check := schedulePath(v.User, "<check>")
+	inOrder(t, get(t, handlerOf(s), schedulePath(v.User, v.Name)), "<h2>Chain", `aria-current="page"`, "&lt;check&gt;</a>", "<small>paused",
+		`href="/jobs/`+someApp+`"`, "FAILED", `data-label="&lt;check&gt;"><a href="`+check+`"`, "SKIPPED", `data-label="publish"><span class="dim">–`)
+}

@@ -103,22 +103,6 @@ func mapped[T, U any](list []T, f func(T) U) []U {
 	return out
 }
 
-// fingerprint changes when the applied index, the samples, leadership, master health or alarms change.
-// It excludes ages, which change constantly.
-func (s *Snapshot) fingerprint() string {
-	var b strings.Builder
-	c := &s.Cluster
-	fmt.Fprintf(&b, "%d/%d/%s/%d/%t", s.StatsVersion,
-		c.Staleness.AppliedIndex, c.Staleness.Leader, c.Staleness.Term, c.Staleness.LeaderlessFor > 0)
-	for _, m := range c.Masters {
-		fmt.Fprintf(&b, "/%s,%s,%t,%t,%t", m.ID, m.Role, m.Voter, m.Alive, m.Healthy)
-	}
-	for _, a := range c.Alarms {
-		fmt.Fprintf(&b, "/%s,%s,%s", a.Kind, a.Subject, a.Since)
-	}
-	return b.String()
-}
-
 // worker finds a worker by id or unique prefix.
 func (s *Snapshot) worker(id string) (api.WorkerView, error) {
 	var found []api.WorkerView

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -67,6 +68,9 @@ type Source interface {
 	Watch() (wake <-chan struct{}, stop func())
 }
 
+// ErrNotArchived is part of the error of Source.ReadLog if the worker did not send a log, and the archive has none.
+var ErrNotArchived = errors.New("the process wrote nothing, or its output has expired or was never sent")
+
 // Account is what a user has apart from their jobs.
 type Account struct {
 	Limit  model.Limit
@@ -109,8 +113,6 @@ type Snapshot struct {
 	// SparkDefaults and KillGraceMs are those of model.Settings.
 	SparkDefaults map[string]string
 	KillGraceMs   int64
-	// StatsVersion changes whenever what processes use may have, at most every wire.StatsInterval.
-	StatsVersion uint64
 	// Taken is the wall-clock time that displayed ages are relative to.
 	Taken time.Time
 

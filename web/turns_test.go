@@ -1,12 +1,15 @@
 package web
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
 )
 
@@ -49,4 +52,11 @@ func TestTurns_FailedAuthenticationIsPaced(t *testing.T) {
 			}
 		})
 	}
+}
+
+// nameGate admits each token as a viewer of that name, and requests without one as bob.
+type nameGate struct{ tokenGate }
+
+func (nameGate) Admit(_ *http.Request, token string) (api.Reader, error) {
+	return api.Reader{Principal: cmp.Or(token, "bob"), Credential: "token", Role: model.RoleViewer}, nil
 }

@@ -13,8 +13,7 @@ type usageBody struct {
 	// By and Period are the choices in the filter, among Groups and Periods.
 	By, Period, User string
 	Groups, Periods  []string
-	// First and Next are the URLs of other pages. They are empty if there is no such page.
-	First, Next string
+	tokenPager
 }
 
 // usage shows the report of `hearth usage`, with the same defaults.
@@ -39,7 +38,7 @@ func (h *Handler) usage(w http.ResponseWriter, r *http.Request, s *Snapshot) err
 	if err != nil {
 		return err
 	}
-	b.First, b.Next = q.tokenLinks(req.PageToken, b.NextPageToken)
+	b.tokenPager = q.tokenPager(req.PageToken, b.NextPageToken)
 	h.render(w, r, http.StatusOK, "usage", frame{Title: "Usage", Nav: "usage", Snap: s, Still: true, Body: b})
 	return nil
 }

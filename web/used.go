@@ -107,13 +107,21 @@ func meanMemory(job api.JobView) usedFigure {
 // were measured, so that a lost process does not look idle. allocated is that of all processes.
 //
 // peak is the largest allocation, or 0 if it is not known. It limits the mean allocation, because the processes of a
-// killed job hold their resources for a moment after the job has ended.
+// killed job hold their resources for a moment after the job has ended. A job also lasts a moment longer than its
+// processes, so a mean that misses the peak by less than that moment is shown as the peak.
 func meanFigure(used, measured, allocated, peak, elapsedMs int64, format func(float64) string) usedFigure {
 	if elapsedMs == 0 {
 		return figureOf(nil, 0, 0, "", format)
 	}
 	mean := func(sum int64) float64 { return float64(sum) / float64(elapsedMs) }
-	meanAllocation := func(sum int64) float64 { return mean(min(sum, cmp.Or(peak*elapsedMs, sum))) }
+	meanAllocation := func(sum int64) float64 {
+		momentMs := min(500, elapsedMs/4)
+		coversAll := sum > 0 && sum >= allocated-allocated/100
+		if coversAll && peak > 0 && sum >= peak*(elapsedMs-momentMs) {
+			return float64(peak)
+		}
+		return mean(min(sum, cmp.Or(peak*elapsedMs, sum)))
+	}
 	if measured == 0 {
 		return figureOf(nil, meanAllocation(allocated), 0, "", format)
 	}

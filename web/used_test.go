@@ -76,3 +76,17 @@ func TestOverbooking_HidesNoFreeCores(t *testing.T) {
 		t.Errorf("got %d used and %d free cores, want 8 and 0", w.CoresUsed, w.CoresFree)
 	}
 }
+
+func TestMeanAllocation_OfAShortJobIsWhatItAskedFor(t *testing.T) {
+	t.Parallel()
+	job := api.JobView{ElapsedMs: 1000, CoreMs: 990, MemoryMiBMs: 990 * 512, Footprint: api.FootprintView{
+		PeakCores: 1, CPUMs: 10, MeasuredCoreMs: 990, PeakMemoryMiB: 512, UsedMemoryMiBMs: 1, MeasuredMemoryMiBMs: 990 * 512,
+	}}
+	if cores, memory := meanCores(job).Allocated, meanMemory(job).Allocated; cores != "1" || memory != "512 MiB" {
+		t.Errorf("got %s cores and %s, want 1 and 512 MiB", cores, memory)
+	}
+	job.Footprint.PeakCores = 2
+	if got := meanCores(job).Allocated; got != "0.99" {
+		t.Errorf("with a second core for only a moment: got %s, want 0.99", got)
+	}
+}

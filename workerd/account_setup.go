@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/launcher"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // accounts resolves the Unix accounts under which work runs, and checks that none can read the worker's key files.
@@ -69,6 +70,9 @@ func (w *Worker) jobEnviron(p *parts) []string {
 func (w *Worker) prepareForAccounts(p *parts) error {
 	if p.accounts == nil {
 		return nil
+	}
+	if err := workdir.CheckNotSquashed(w.cfg.WorkDir); err != nil {
+		return err
 	}
 	if err := errors.Join(p.accounts.MkdirTrusted(w.cfg.WorkDir), datadir.Prepare(w.cfg.DataDir)); err != nil {
 		return err

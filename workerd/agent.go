@@ -75,6 +75,7 @@ type agent struct {
 	capabilities map[string]string // the part of offer.Labels that offerCapabilities sets
 	takesSecrets bool              // see model.CapabilitySecrets
 	health       health
+	startProbe   startProbe
 	journalStale bool // appends may have failed during a disk fault
 
 	supervisor     *supervisorConn
@@ -157,6 +158,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	a.backgroundCtx = background
 	a.setDiskFault(a.checkDisks(checkWritable)) // for the first Hello
 	a.background.Go(func() { a.watchDisks(background) })
+	a.firstStartCheck(ctx)
 	var sess sync.WaitGroup
 	sess.Go(func() { runSessions(background) })
 	a.watchSupervisor()
@@ -520,7 +522,7 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 }
 
 // Ready implements admin.StatusSource. It returns nil if the worker can take work: it has a session with the leader,
-// has no disk fault or failed health command, and is not stopping.
+// has no fault in its offer, and is not stopping.
 func (a *agent) Ready(ctx context.Context) error {
 	err := errNoSession
 	if doErr := a.do(ctx, func() {

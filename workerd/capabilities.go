@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -39,6 +40,7 @@ func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
 	}
 	if a.takesSecrets {
 		labels[model.CapabilitySecrets] = model.CapabilityValue
+		labels[sparkconf.KeytabCapability] = model.CapabilityValue
 	}
 	if a.launcher.Accounts.Sandboxed() {
 		labels[model.CapabilitySandbox] = model.CapabilityValue

@@ -20,9 +20,9 @@ import (
 
 // health holds the failures of the worker's checks. Empty means that a check has passed.
 type health struct {
-	disk, command    string // make up Offer.Fault
-	spark, resources string // make up Offer.Withdrawn
-	python           string // is Offer.Withdrawn while those two are empty, because it affects no placement
+	disk, start, command string // make up Offer.Fault
+	spark, resources     string // make up Offer.Withdrawn
+	python               string // is Offer.Withdrawn while those two are empty, because it affects no placement
 
 	// allResources holds the addresses of resources such as GPUs at the worker's start, and missingResources those
 	// that discovery no longer finds.
@@ -44,7 +44,7 @@ func (a *agent) setHealth(field *string, failure string) {
 // changed, because the leader learns an offer only from a Hello. A new text for the same failed check is no change:
 // a health command may print the time.
 func (a *agent) announceOffer() {
-	a.offer.Fault = model.TrimReason(cmp.Or(a.health.disk, a.health.command))
+	a.offer.Fault = model.TrimReason(cmp.Or(a.health.disk, a.health.start, a.health.command))
 	withdrawn := strings.Trim(a.health.spark+"; "+a.health.resources, "; ")
 	a.offer.Withdrawn = model.TrimReason(cmp.Or(withdrawn, a.health.python))
 	current, told := &a.offer, &a.helloOffer

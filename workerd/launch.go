@@ -501,7 +501,7 @@ func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err erro
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
 		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it
 		fault = a.checkDisks(checkWritable)
-		outage = removed || fault != nil
+		outage = removed || fault != nil || a.confirmStartFault(ctx, err)
 	}
 	_ = a.do(ctx, func() {
 		if fault != nil {

@@ -5,6 +5,7 @@ package workerd
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -57,5 +58,23 @@ func TestLaunch_CleanUpSurvivesRestart(t *testing.T) {
 			}
 			waitRemoved(t, programOf(r, 5))
 		})
+	}
+}
+
+// Below feature level 2, an old client's job has its directory only in a variable.
+func TestLaunch_MissingDirectoryIsNotReplacedByAnEmptyOne(t *testing.T) {
+	testtier.Real(t)
+	t.Parallel()
+	leader := newFakeLeader(t)
+	newRig(t, leader.addr)
+	s, dir := leader.welcomed(3), filepath.Join(t.TempDir(), "laptop")
+	for i, command := range []model.Command{{Dir: dir}, {Env: []string{"HEARTH_TRY_DIR=" + dir}}} {
+		o := s.launch(ref(i), "/bin/sh", "-c", "exit 3")
+		o.Spec.Command.Dir, o.Spec.Command.Env = command.Dir, command.Env
+		s.send(wire.WorkerDown{Launch: o})
+		got := s.reported(ref(i), model.ExecutorFailed)
+		if got.Cause != model.CauseStart || !strings.Contains(got.Reason, "--private-dir") {
+			t.Errorf("%+v: got %+v, want a failed start that advises --private-dir", command, got)
+		}
 	}
 }

@@ -216,7 +216,7 @@ func (m *metrics) watch(log hclog.Logger, a *agent) {
 		stopping:   single("hearth_worker_stopping", "1 while the worker is stopping."),
 		restarting: single("hearth_worker_restarting", "1 while a planned restart is in progress."),
 		fault: single("hearth_worker_fault",
-			"1 while the worker accepts no launches because of a disk fault or a failed health command."),
+			"1 while the worker accepts no launches because its disk, health command or test process has failed."),
 		cores:      single("hearth_worker_cores", "Cores offered."),
 		memory:     single("hearth_worker_memory_bytes", "Memory offered."),
 		term:       single("hearth_worker_fence_term", "Highest leader term that the worker has accepted."),

@@ -90,6 +90,9 @@ func (w *Worker) labels(p *parts, installed []*launch.Installation) map[string]s
 	}
 	if w.cfg.Spark.ShuffleService {
 		labels[model.SparkLabelShuffle] = model.SparkLabelValue
+		if p.shuffleGCM {
+			labels[sparkconf.ShuffleGCMLabel] = model.SparkLabelValue
+		}
 		if !p.customEncryption {
 			labels[model.SparkLabelShufflePort] = strconv.Itoa(w.cfg.Spark.ShufflePort)
 		}

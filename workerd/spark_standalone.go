@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/standalone"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -31,6 +32,7 @@ func (w *Worker) applyStandalone(p *parts) error {
 				return err
 			}
 			w.applyProperties(s, p)
+			p.shuffleGCM = launch.HasGCMFix(in.Home)
 		}
 		if dir := in.Env["SPARK_CONF_DIR"]; !warned[dir] {
 			warned[dir] = true

@@ -59,6 +59,7 @@ func (k *supervisorConn) connect(ctx context.Context, known []supervisor.Proc) (
 	if info.LimitsError != "" {
 		k.log.Info("some limits are not enforced", "reason", info.LimitsError)
 	}
+	entries = slices.DeleteFunc(entries, func(e supervisor.Entry) bool { return e.Key == probeKey })
 	return c, dropBuilds(ctx, c, entries), nil
 }
 

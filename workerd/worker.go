@@ -26,6 +26,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/web"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/account"
@@ -132,6 +133,7 @@ type parts struct {
 	// customEncryption means that Spark's configuration changes or disables network encryption, so the shuffle
 	// service may reject applications with default settings.
 	customEncryption bool
+	shuffleGCM       bool // the installation of the shuffle service can use AES-GCM
 }
 
 // step is one startup step. undo, if set, releases its resources.
@@ -222,8 +224,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	w.addChecks(group, &p)
 	if w.cfg.Spark.ClassSharing {
 		group.Add("Spark class caches", func(ctx context.Context) error {
-			p.agent.launcher.CreateStartupCaches(ctx, w.log)
-			<-ctx.Done()
+			p.agent.launcher.KeepStartupCaches(ctx, w.log)
 			return nil
 		}, nil)
 	}
@@ -397,7 +398,8 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		hostname = w.cfg.Advertise
 	}
 	labels := w.labels(p, p.spark.Installed)
-	if most := model.MaxLabels - len(model.Capabilities()) - len([]string{model.TimeZoneLabel}); len(labels) > most {
+	reserved := len(model.Capabilities()) + len([]string{model.TimeZoneLabel, sparkconf.KeytabCapability})
+	if most := model.MaxLabels - reserved; len(labels) > most {
 		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), most)
 	}
 	p.offer = model.Offer{
@@ -435,6 +437,12 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 	if err != nil {
 		return err
 	}
+	offersGPUs := len(p.offer.Resources["gpu"]) > 0
+	if offersGPUs {
+		if err := launcher.CheckCUDA(os.DirFS("/")); err != nil {
+			w.log.Warn("CUDA may fail to start in jobs", "error", err)
+		}
+	}
 	a := &agent{
 		log: w.log, id: p.id, offer: p.offer, fence: p.fence, reports: reports, journal: p.journal.Journal,
 		table: reconcile.NewTable(w.log, p.journal.Journal, reports),
@@ -444,7 +452,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		launcher: &launcher.Launcher{
 			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe),
 			Environ: w.jobEnviron(p), Accounts: p.accounts, LogURL: w.webURL(p),
-			DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
+			DriverTLS: drivers, Spark: p.spark, GPUs: offersGPUs,
 		},
 		artifacts:    p.artifacts,
 		members:      p.gossip.Members,

@@ -37,7 +37,7 @@ jobs:
           go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
           check-latest: true
       - run: go build -o bin/hearth ./cmd/hearth
-      - run: go test -short ./cmd/internal/{cli/job,cli/cmdutil,cli/operator,bundle,loginfile}
+      - run: go test -short ./cmd/internal/{bundle,loginfile} ./cmd/internal/cli/{cluster,cmdutil,job,jobwatch,logs,operator,schedule,secret,spark,submit,user}
       - name: Smoke test
         run: |
           bin/hearth version | grep darwin

@@ -38,8 +38,10 @@ const (
 	NotMeasured       Kind = "NOT_MEASURED"
 	JobCrashing       Kind = "JOB_CRASHING"
 	ScheduleFailing   Kind = "SCHEDULE_FAILING"
+	ScheduleSlow      Kind = "SCHEDULE_SLOW"
 	JobBlocked        Kind = "JOB_BLOCKED"
 	JobWaiting        Kind = "JOB_WAITING"
+	JobUnhealthy      Kind = "JOB_UNHEALTHY"      // from FailedParts, not from List
 	MemberUnconfirmed Kind = "MEMBER_UNCONFIRMED" // from UnconfirmedMembers, not from List
 )
 
@@ -97,6 +99,7 @@ func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, detai
 	}
 	out = append(out, crashingJobs(c, details)...)
 	out = append(out, FailingSchedules(schedules)...)
+	out = append(out, slowSchedules(schedules)...)
 	if !leaderless && noWorkers == "" { // otherwise all jobs wait for the same reason
 		out = append(out, waitingJobs(c.Jobs, now, details.Why)...)
 	}

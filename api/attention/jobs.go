@@ -133,3 +133,14 @@ func waitingJobs(jobs []api.JobView, now time.Time, why func(model.JobID) api.Wh
 	}
 	return append(only(JobBlocked), only(JobWaiting)...)
 }
+
+// FailedParts returns an item for each running job whose Reason says which of its parts has failed. The caller has set
+// that field from the job's api.LogProgress, and left it empty for a healthy job.
+func FailedParts(running []api.JobView) []Item {
+	return bounded(running, JobUnhealthy, func(j *api.JobView) (Item, bool) {
+		return Item{
+			Subject: string(j.ID), Name: j.Name, User: j.User, Queue: j.Queue,
+			Text: "its driver still runs, but a part of it has failed", Reason: j.Reason,
+		}, j.Reason != ""
+	})
+}

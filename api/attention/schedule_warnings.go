@@ -35,13 +35,16 @@ func ScheduleWarnings(v api.ScheduleView, job model.JobSpec, defaultGraceMs int6
 	if err != nil { // this host lacks the time zone
 		return warnings
 	}
-	warnings = append(warnings, times.Warnings()...)
+	if v.After == "" {
+		warnings = append(warnings, times.Warnings()...)
+	}
 
 	first, second := times.ShortestGap(now)
 	gap := second.Sub(first)
 	// The limit counts from the submission of a run, so it includes retries and the wait for cores.
 	graceMs := cmp.Or(job.KillGraceMs, defaultGraceMs)
-	if gap > 0 && job.MaxRuntimeMs > 0 && job.MaxRuntimeMs >= gap.Milliseconds()-graceMs {
+	skips := v.After == "" && gap > 0
+	if skips && job.MaxRuntimeMs > 0 && job.MaxRuntimeMs >= gap.Milliseconds()-graceMs {
 		const layout = "Mon 2006-01-02 15:04"
 		warnings = append(warnings, fmt.Sprintf("a run that hangs makes the schedule skip the next one: "+
 			"--max-runtime %s and the kill grace of %s do not end within the %s from %s to %s; "+

@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,12 @@ import (
 // since, and those with Problems. Extra runs do not count. It leaves out the schedules that are paused, and returns
 // at most MaxPerKind items and one that counts the rest.
 func FailingSchedules(schedules []api.ScheduleView) []Item {
+	// The later steps of one failure must not crowd out another failure.
+	stopped := func(s api.ScheduleView) bool { return len(s.Runs) > 0 && s.Runs[0].StoppedBy != "" }
+	if slices.ContainsFunc(schedules, stopped) {
+		later := slices.DeleteFunc(slices.Clone(schedules), func(s api.ScheduleView) bool { return !stopped(s) })
+		schedules = append(slices.DeleteFunc(slices.Clone(schedules), stopped), later...)
+	}
 	return bounded(schedules, ScheduleFailing, func(s *api.ScheduleView) (Item, bool) {
 		if s.Paused {
 			return Item{}, false

@@ -7,11 +7,13 @@ const (
 	maxLineBytes = 64 << 10
 	// pieceOverlap is how much two pieces of a long line share, and so the longest match that is always found in one.
 	pieceOverlap = 4 << 10
+	// lineWindow bounds one search for a newline, which a progress bar's lines would each repeat to the end of the log.
+	lineWindow = 512
 	// excerptContext is the number of bytes that an excerpt keeps on each side of its match.
 	excerptContext = 256
 )
 
-// Pattern is a *regexp.Regexp, or the result of [Text].
+// Pattern is the result of [Regexp] or [Text].
 type Pattern interface {
 	FindAllIndex(line []byte, n int) [][]int
 }
@@ -83,7 +85,7 @@ func (m *Matcher) Add(offset int64, data []byte) {
 			m.afterCR = false
 		}
 		restOffset := m.end - int64(len(rest))
-		if end := bytes.IndexAny(rest[:min(len(rest), maxLineBytes+1)], "\r\n"); end >= 0 {
+		if end := lineEnd(rest[:min(len(rest), maxLineBytes+1)]); end >= 0 {
 			m.endLine(restOffset, rest[:end])
 			m.afterCR = rest[end] == '\r'
 			rest = rest[end+1:]
@@ -97,6 +99,24 @@ func (m *Matcher) Add(offset int64, data []byte) {
 		rest = rest[maxLineBytes-pieceOverlap:]
 	}
 	m.held = append(m.held[:0], rest...)
+}
+
+// lineEnd is bytes.IndexAny for both line breaks, which would look at one byte at a time.
+func lineEnd(text []byte) int {
+	for start := 0; start < len(text); start += lineWindow {
+		window := text[start:min(len(text), start+lineWindow)]
+		end := bytes.IndexByte(window, '\n')
+		if end >= 0 {
+			window = window[:end]
+		}
+		if cr := bytes.IndexByte(window, '\r'); cr >= 0 {
+			return start + cr
+		}
+		if end >= 0 {
+			return start + end
+		}
+	}
+	return -1
 }
 
 // Flush searches the unfinished line. Call it after the last chunk.

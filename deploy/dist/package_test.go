@@ -152,6 +152,7 @@ func testLifeCycle(t *testing.T, m *machine, manager packageManager) {
 	if out := m.sh(t, manager.verify+" 2>/dev/null"); out != "" {
 		t.Errorf("%s:\n%s", manager.verify, out)
 	}
+	m.sh(t, "grep -q override_rc /etc/needrestart/conf.d/hearth.conf")
 	m.sh(t, `test "$(id -Gn hearth-jobs)" = hearth-jobs`)
 	m.sh(t, "getent passwd hearth-jobs | grep -q ':/nonexistent:/usr/sbin/nologin$'")
 	m.sh(t, "test -s /usr/share/man/man1/hearth-worker-restart.1.gz && test -s /usr/share/man/man5/hearth.hcl.5.gz")
@@ -187,7 +188,9 @@ func TestTarball_InstallsInHome(t *testing.T) {
 	if got := command(t, filepath.Join(prefix, "bin/hearth"), "version"); !strings.HasPrefix(got, want) {
 		t.Errorf("got %q, want the prefix %q", got, want)
 	}
-	for _, name := range []string{"man/man1/hearth.1.gz", "doc/hearth/LICENSE", "doc/hearth/THIRD-PARTY-LICENSES", "hearth/hearth-worker.service"} {
+	for _, name := range []string{
+		"man/man1/hearth.1.gz", "doc/hearth/LICENSE", "doc/hearth/THIRD-PARTY-LICENSES", "hearth/hearth-worker.service", "hearth/needrestart.conf",
+	} {
 		command(t, "test", "-s", filepath.Join(prefix, "share", name))
 	}
 }

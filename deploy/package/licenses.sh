@@ -6,6 +6,8 @@ export LC_ALL=C
 shopt -s nullglob nocaseglob
 
 echo "Hearth includes the following software, unmodified. 'go mod download MODULE@VERSION' fetches a module's source."
+printf '\n==== idiomorph\n\n'
+cat web/static/idiomorph.LICENSE.txt
 printf '\n==== uPlot\n\n'
 cat web/static/uplot.LICENSE.txt
 # Distributions move Go's own license out of GOROOT, but golang.org/x has the same one.

@@ -26,6 +26,10 @@ contents:
   - src: deploy/hearth-worker.service
     dst: /usr/lib/systemd/system/hearth-worker.service
     file_info: { mode: 0644 }
+  - src: deploy/needrestart.conf
+    dst: /etc/needrestart/conf.d/hearth.conf
+    type: config|noreplace
+    file_info: { mode: 0644 }
 
   # This directory also holds keys, so only root and the master may read it.
   - dst: /etc/hearth

@@ -12,7 +12,7 @@ install -Dm 644 "$generated/completions/hearth.bash" "$top/share/bash-completion
 install -Dm 644 -t "$top/share/fish/vendor_completions.d" "$generated/completions/hearth.fish"
 install -Dm 644 -t "$top/share/zsh/site-functions" "$generated/completions/_hearth"
 install -Dm 644 -t "$top/share/doc/hearth" LICENSE "$generated/THIRD-PARTY-LICENSES" CHANGELOG.md docs/reference/configuration.md
-install -Dm 644 -t "$top/share/hearth" deploy/*.hcl deploy/*.service
+install -Dm 644 -t "$top/share/hearth" deploy/*.hcl deploy/*.service deploy/needrestart.conf
 cp -r "$generated/man" "$top/share"
 
 # Without entries for directories, extraction leaves the modes and symbolic links of existing ones alone.

@@ -1,9 +1,15 @@
 #!/usr/bin/env bash
-# Builds the wheel of python/ around a binary for any platform, and prints the wheel's path.
+# Builds the wheel of python/ as pip does, for $GOOS and $GOARCH, and prints the wheel's path. Tests pass the binary
+# that they test, which saves a second build.
 #
-# usage: wheel.sh BINARY DIRECTORY
+# usage: wheel.sh [BINARY] DIRECTORY
 set -euo pipefail
-binary=$(realpath "$1") out=$(realpath -m "$2")
+if [ $# = 2 ]; then
+	HEARTH_WHEEL_BINARY=$(realpath "$1")
+	export HEARTH_WHEEL_BINARY
+	shift
+fi
+out=$(realpath -m "$1")
 cd "$(dirname "$0")/../.."
 
 umask 022
@@ -11,10 +17,8 @@ uv=$(tools/install-python.sh uv)/bin
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 
-cp -r --no-preserve=mode python/{pyproject.toml,hatch_build.py,README.md,src} LICENSE "$stage"
-install -m 755 "$binary" "$stage/hearth"
-deploy/package/licenses.sh >"$stage/THIRD-PARTY-LICENSES"
-GO=$("${GO:-go}" env GOROOT)/bin/go \
-	"$uv/uv" build --quiet --wheel --python "$uv/python" --build-constraints python/requirements-dev.txt "$stage"
-install -D -m 644 -t "$out" "$stage"/dist/*.whl
-echo "$out/$(basename "$stage"/dist/*.whl)"
+# With --quiet, uv would also hide the reason for a failure.
+"$uv/uv" build --wheel --python "$uv/python" --build-constraints python/requirements-dev.txt --out-dir "$stage" python \
+	2>"$stage/log" || { cat "$stage/log" >&2; exit 1; }
+install -D -m 644 -t "$out" "$stage"/*.whl
+echo "$out/$(basename "$stage"/*.whl)"

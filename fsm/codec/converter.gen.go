@@ -49,6 +49,7 @@ func AuditToProto(source *model.AuditLine) *v1.AuditLine {
 func ClaimFromProto(source *v1.Claim) model.Claim {
 	var modelClaim model.Claim
 	if source != nil {
+		modelClaim.Kind = claimKind(source)
 		modelClaim.Claimant = model.JobID((*source).Claimant)
 		if (*source).Holds != nil {
 			modelClaim.Holds = make([]model.Hold, len((*source).Holds))
@@ -62,12 +63,6 @@ func ClaimFromProto(source *v1.Claim) model.Claim {
 				modelClaim.Victims[j] = pReplogv1VictimToModelVictim((*source).Victims[j])
 			}
 		}
-		modelClaim.Reserve = (*source).Reserve
-		modelClaim.Release = (*source).Release
-		modelClaim.Pause = (*source).Pause
-		modelClaim.Resume = (*source).Resume
-		modelClaim.Overbook = (*source).Overbook
-		modelClaim.Resize = (*source).Resize
 	}
 	return modelClaim
 }
@@ -87,12 +82,12 @@ func ClaimToProto(source model.Claim) *v1.Claim {
 			replogv1Claim.Victims[j] = modelVictimToPReplogv1Victim(source.Victims[j])
 		}
 	}
-	replogv1Claim.Reserve = source.Reserve
-	replogv1Claim.Release = source.Release
-	replogv1Claim.Pause = source.Pause
-	replogv1Claim.Resume = source.Resume
-	replogv1Claim.Overbook = source.Overbook
-	replogv1Claim.Resize = source.Resize
+	replogv1Claim.Reserve = isReserve(source.Kind)
+	replogv1Claim.Release = isRelease(source.Kind)
+	replogv1Claim.Pause = isPause(source.Kind)
+	replogv1Claim.Resume = isResume(source.Kind)
+	replogv1Claim.Overbook = isOverbook(source.Kind)
+	replogv1Claim.Resize = isResize(source.Kind)
 	return &replogv1Claim
 }
 
@@ -781,6 +776,10 @@ func RunFromProto(source *v1.Run) model.Run {
 		modelRun.DueCount = decodeInt64((*source).DueCount)
 		modelRun.ScheduledTime = (*source).ScheduledTime
 		modelRun.Extra = (*source).Extra
+		modelRun.Late = (*source).Late
+		modelRun.Only = (*source).Only
+		modelRun.StoppedBy = (*source).StoppedBy
+		modelRun.StoppedByRun = model.JobID((*source).StoppedByRun)
 		modelRun.SubmittedWall = (*source).SubmittedWall
 		modelRun.StartedWall = (*source).StartedWall
 		modelRun.EndedWall = (*source).EndedWall
@@ -802,6 +801,10 @@ func RunToProto(source model.Run) *v1.Run {
 	replogv1Run.Queue = source.Queue
 	replogv1Run.ScheduledTime = source.ScheduledTime
 	replogv1Run.Extra = source.Extra
+	replogv1Run.Late = source.Late
+	replogv1Run.Only = source.Only
+	replogv1Run.StoppedBy = source.StoppedBy
+	replogv1Run.StoppedByRun = modelJobIDToString(source.StoppedByRun)
 	return &replogv1Run
 }
 
@@ -1283,6 +1286,7 @@ func modelGrantToPReplogv1Grant(source model.Grant) *v1.Grant {
 	var replogv1Grant v1.Grant
 	replogv1Grant.Name = source.Name
 	replogv1Grant.Kill = source.Kill
+	replogv1Grant.Run = source.Run
 	return &replogv1Grant
 }
 
@@ -1399,6 +1403,14 @@ func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
 	return &replogv1Queue
 }
 
+func modelQueuedRunToPReplogv1QueuedRun(source model.QueuedRun) *v1.QueuedRun {
+	var replogv1QueuedRun v1.QueuedRun
+	replogv1QueuedRun.Wall = source.Wall
+	replogv1QueuedRun.TimeZone = source.TimeZone
+	replogv1QueuedRun.Scheduled = source.Scheduled
+	return &replogv1QueuedRun
+}
+
 func modelSecretToString(source model.Secret) string {
 	return string(source)
 }
@@ -1432,6 +1444,25 @@ func modelVictimToPReplogv1Victim(source model.Victim) *v1.Victim {
 	replogv1Victim.ReturnedCores = encodeInt32(source.ReturnedCores)
 	replogv1Victim.Handover = source.Handover
 	return &replogv1Victim
+}
+
+func pModelBackfillToPReplogv1Backfill(source *model.Backfill) *v1.Backfill {
+	var pReplogv1Backfill *v1.Backfill
+	if source != nil {
+		var replogv1Backfill v1.Backfill
+		replogv1Backfill.Index = (*source).Index
+		replogv1Backfill.State = string((*source).State)
+		replogv1Backfill.CurrentWall = (*source).CurrentWall
+		replogv1Backfill.NextWall = (*source).NextWall
+		replogv1Backfill.LastWall = (*source).LastWall
+		replogv1Backfill.Count = encodeInt64((*source).Count)
+		replogv1Backfill.Started = encodeInt64((*source).Started)
+		replogv1Backfill.Only = (*source).Only
+		replogv1Backfill.StoppedBy = (*source).StoppedBy
+		replogv1Backfill.StoppedByRun = modelJobIDToString((*source).StoppedByRun)
+		pReplogv1Backfill = &replogv1Backfill
+	}
+	return pReplogv1Backfill
 }
 
 func pModelBatchIndexToPReplogv1BatchIndex(source *model.BatchIndex) *v1.BatchIndex {
@@ -1573,6 +1604,15 @@ func pModelScheduleToPReplogv1Schedule(source *model.Schedule) *v1.Schedule {
 		replogv1Schedule.NextDueWall = (*source).NextDueWall
 		replogv1Schedule.LastDueWall = (*source).LastDueWall
 		replogv1Schedule.RestoredWall = (*source).RestoredWall
+		replogv1Schedule.After = (*source).After
+		replogv1Schedule.Successors = (*source).Successors
+		if (*source).Queued != nil {
+			replogv1Schedule.Queued = make([]*v1.QueuedRun, len((*source).Queued))
+			for i := 0; i < len((*source).Queued); i++ {
+				replogv1Schedule.Queued[i] = modelQueuedRunToPReplogv1QueuedRun((*source).Queued[i])
+			}
+		}
+		replogv1Schedule.Backfill = pModelBackfillToPReplogv1Backfill((*source).Backfill)
 		pReplogv1Schedule = &replogv1Schedule
 	}
 	return pReplogv1Schedule
@@ -1611,6 +1651,25 @@ func pReplogv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
 		modelArtifact.Executable = (*source).Executable
 	}
 	return modelArtifact
+}
+
+func pReplogv1BackfillToPModelBackfill(source *v1.Backfill) *model.Backfill {
+	var pModelBackfill *model.Backfill
+	if source != nil {
+		var modelBackfill model.Backfill
+		modelBackfill.Index = (*source).Index
+		modelBackfill.State = model.RunState((*source).State)
+		modelBackfill.CurrentWall = (*source).CurrentWall
+		modelBackfill.NextWall = (*source).NextWall
+		modelBackfill.LastWall = (*source).LastWall
+		modelBackfill.Count = decodeInt64((*source).Count)
+		modelBackfill.Started = decodeInt64((*source).Started)
+		modelBackfill.Only = (*source).Only
+		modelBackfill.StoppedBy = (*source).StoppedBy
+		modelBackfill.StoppedByRun = model.JobID((*source).StoppedByRun)
+		pModelBackfill = &modelBackfill
+	}
+	return pModelBackfill
 }
 
 func pReplogv1BatchIndexToModelBatchIndex(source *v1.BatchIndex) model.BatchIndex {
@@ -1801,6 +1860,7 @@ func pReplogv1GrantToModelGrant(source *v1.Grant) model.Grant {
 	if source != nil {
 		modelGrant.Name = (*source).Name
 		modelGrant.Kill = (*source).Kill
+		modelGrant.Run = (*source).Run
 	}
 	return modelGrant
 }
@@ -1963,10 +2023,29 @@ func pReplogv1QueueToModelQueue(source *v1.Queue) model.Queue {
 	return modelQueue
 }
 
+func pReplogv1QueuedRunToModelQueuedRun(source *v1.QueuedRun) model.QueuedRun {
+	var modelQueuedRun model.QueuedRun
+	if source != nil {
+		modelQueuedRun.Wall = (*source).Wall
+		modelQueuedRun.TimeZone = (*source).TimeZone
+		modelQueuedRun.Scheduled = (*source).Scheduled
+	}
+	return modelQueuedRun
+}
+
 func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
 	var pModelSchedule *model.Schedule
 	if source != nil {
 		var modelSchedule model.Schedule
+		modelSchedule.After = (*source).After
+		modelSchedule.Successors = (*source).Successors
+		if (*source).Queued != nil {
+			modelSchedule.Queued = make([]model.QueuedRun, len((*source).Queued))
+			for i := 0; i < len((*source).Queued); i++ {
+				modelSchedule.Queued[i] = pReplogv1QueuedRunToModelQueuedRun((*source).Queued[i])
+			}
+		}
+		modelSchedule.Backfill = pReplogv1BackfillToPModelBackfill((*source).Backfill)
 		modelSchedule.Cron = (*source).Cron
 		modelSchedule.TimeZone = (*source).TimeZone
 		modelSchedule.Paused = (*source).Paused

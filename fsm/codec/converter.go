@@ -74,7 +74,14 @@ type Converter interface {
 	// goverter:map . UsageSums
 	UsageRecordFromProto(*replogv1.UsageRecord) *model.UsageRecord
 
+	// goverter:map Kind Reserve | isReserve
+	// goverter:map Kind Release | isRelease
+	// goverter:map Kind Pause | isPause
+	// goverter:map Kind Resume | isResume
+	// goverter:map Kind Overbook | isOverbook
+	// goverter:map Kind Resize | isResize
 	ClaimToProto(model.Claim) *replogv1.Claim
+	// goverter:map . Kind | claimKind
 	ClaimFromProto(*replogv1.Claim) model.Claim
 
 	// goverter:map Principal | ValidUTF8

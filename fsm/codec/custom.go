@@ -42,6 +42,33 @@ func reportRef(p *replogv1.ExecutorReport) model.ExecutorRef {
 	return model.ExecutorRef{Job: model.JobID(p.GetJob()), Executor: model.ExecutorID(p.GetExecutor())}
 }
 
+// claimKind reads the flags of a stored claim. A leader sets at most one. If several are set, the order of the cases
+// decides, so that order is a rule of the FSM and must not change.
+func claimKind(p *replogv1.Claim) model.ClaimKind {
+	switch {
+	case p.GetRelease():
+		return model.ClaimRelease
+	case p.GetReserve():
+		return model.ClaimReserve
+	case p.GetResume():
+		return model.ClaimResume
+	case p.GetPause():
+		return model.ClaimPause
+	case p.GetResize():
+		return model.ClaimResize
+	case p.GetOverbook():
+		return model.ClaimOverbook
+	}
+	return model.ClaimOrdinary
+}
+
+func isReserve(k model.ClaimKind) bool  { return k == model.ClaimReserve }
+func isRelease(k model.ClaimKind) bool  { return k == model.ClaimRelease }
+func isPause(k model.ClaimKind) bool    { return k == model.ClaimPause }
+func isResume(k model.ClaimKind) bool   { return k == model.ClaimResume }
+func isOverbook(k model.ClaimKind) bool { return k == model.ClaimOverbook }
+func isResize(k model.ClaimKind) bool   { return k == model.ClaimResize }
+
 // ProfileToProto converts an executor profile.
 func ProfileToProto(p model.Profile) *replogv1.Profile {
 	resources := sortedList(p.Resources, func(name string, n int) *replogv1.ResourceAmount {

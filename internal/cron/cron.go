@@ -35,7 +35,7 @@ type Schedule struct {
 // Parse parses five standard fields or a descriptor such as @daily. zone is an IANA name, and empty means UTC.
 // It rejects an expression that is never due.
 func Parse(expr, zone string) (*Schedule, error) {
-	location, err := timezone.Load(cmp.Or(zone, timezone.UTC))
+	location, err := loadZone(cmp.Or(zone, timezone.UTC))
 	if err != nil {
 		return nil, err
 	}

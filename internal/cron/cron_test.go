@@ -1,6 +1,8 @@
 package cron
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -195,5 +197,16 @@ func TestSchedule_CountAgreesWithNext(t *testing.T) {
 				t.Errorf("%q in %s: Count = %d from %v to %v, want %d", expr, zone, n, first, last, len(all))
 			}
 		}
+	}
+}
+
+func TestParse_LoadsAZoneAgainAfterAnUpdate(t *testing.T) {
+	before, _ := Parse("@daily", "Japan")
+	t.Setenv("ZONEINFO", t.TempDir()) // package time has already read the variable
+	if err := os.WriteFile(filepath.Join(os.Getenv("ZONEINFO"), "Japan"), []byte("other rules"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if after, err := Parse("@daily", "Japan"); err != nil || after.Zone() == before.Zone() {
+		t.Errorf("got the cached zone (error: %v)", err)
 	}
 }

@@ -31,7 +31,7 @@ func TestCrash_ReasonFollowsTheReport(t *testing.T) {
 			"out of heap memory; raise spark.driver.memory, or collect less: OutOfMemoryError: Java heap space",
 		},
 	} {
-		if got := DriverWithoutException(tc.logs).WithExitCode(tc.code, true).String(); got != tc.want {
+		if got := ofJVM(t, DriverWithoutException, tc.logs).WithExitCode(tc.code, true).String(); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}

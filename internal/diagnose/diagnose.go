@@ -61,6 +61,8 @@ type Logs struct {
 	Stdout, Stderr string
 	// OldStderr is set if the process went on to write to stdout well after its last write to stderr.
 	OldStderr bool
+	// ExitMessage is the text that a Python driver has passed to sys.exit, if any.
+	ExitMessage string
 }
 
 // Program diagnoses a failed process other than Spark from its last line.

@@ -27,7 +27,7 @@ func TestDiagnose_RealLogs(t *testing.T) {
 			}
 			want, logs, _ := strings.Cut(string(data), "\n-- stdout --\n")
 			stdout, stderr, _ := strings.Cut(logs, "-- stderr --\n")
-			if got := diagnose(Logs{Stdout: stdout, Stderr: stderr}).String(); got != want {
+			if got := ofJVM(t, diagnose, Logs{Stdout: stdout, Stderr: stderr}).String(); got != want {
 				t.Errorf("%s:\ngot  %s\nwant %s", file, got, want)
 			}
 		}
@@ -72,7 +72,7 @@ func TestDriver_BlamesOnlyTheFatalError(t *testing.T) {
 		},
 		"no output": {},
 	} {
-		if got := Driver(Logs{Stdout: tc.stdout, Stderr: tc.stderr}).String(); got != tc.want {
+		if got := ofJVM(t, Driver, Logs{Stdout: tc.stdout, Stderr: tc.stderr}).String(); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}
@@ -102,11 +102,11 @@ func TestExecutor_ExitCodeCompletesLog(t *testing.T) {
 		{1, "0 ERROR Backend: Executor self-exiting due to : Driver a:1 disassociated! Shutting down.\n", `^` + DriverLost},
 		{1, "", `^$`},
 	} {
-		if got := Executor(Logs{Stderr: tc.stderr}).WithExitCode(tc.code, false).String(); !regexp.MustCompile(tc.want).MatchString(got) {
+		if got := ofJVM(t, Executor, Logs{Stderr: tc.stderr}).WithExitCode(tc.code, false).String(); !regexp.MustCompile(tc.want).MatchString(got) {
 			t.Errorf("code %d after %q: got %q, want %q", tc.code, tc.stderr, got, tc.want)
 		}
 	}
-	if got := Driver(Logs{Stderr: "no input"}).WithExitCode(52, true).String(); got != "no input" {
+	if got := ofJVM(t, Driver, Logs{Stderr: "no input"}).WithExitCode(52, true).String(); got != "no input" {
 		t.Errorf("a driver's own code 52: got %q, want only its last line", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestExecutor_BlamesPluginOnlyWhileItLoads(t *testing.T) {
 		{"java.lang.Exception: earlier\n" + plugin + "\n" + missing, "\tat a.B.main(B.scala:1)", "a class is missing"},
 	} {
 		log := exiting + fmt.Sprintf(tc.err, tc.frame)
-		if got := Executor(Logs{Stderr: log}).Cause; got != tc.want {
+		if got := ofJVM(t, Executor, Logs{Stderr: log}).Cause; got != tc.want {
 			t.Errorf("%q: got %q, want %q", log, got, tc.want)
 		}
 	}
@@ -157,7 +157,7 @@ func TestDriver_TellsSparkFromOtherLibraries(t *testing.T) {
 		"NoClassDefFoundError: org/apache/spark/sql/ExperimentalMethods":                                                spark,
 		"NoClassDefFoundError: org/apache/spark/sql/avro/functions":                                                     "a connector is missing",
 	} {
-		if got := Driver(Logs{Stderr: `Exception in thread "main" java.lang.` + line}).Cause; got != want {
+		if got := ofJVM(t, Driver, Logs{Stderr: `Exception in thread "main" java.lang.` + line}).Cause; got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
@@ -185,8 +185,25 @@ func TestProgram_NamesTheSetting(t *testing.T) {
 		"java.lang.OutOfMemoryError: Requested array size exceeds VM limit":                             "skewed key",
 		"java.lang.OutOfMemoryError: some new kind":                                                     "none",
 	} {
-		if got := Program(Logs{Stderr: line}); !strings.Contains(cmp.Or(got.Remedy, "none"), want) || got.Quote != line {
+		if got := ofProgram(t, Logs{Stderr: line}); !strings.Contains(cmp.Or(got.Remedy, "none"), want) || got.Quote != line {
 			t.Errorf("%q: got %q, want the remedy %q", line, got, want)
+		}
+	}
+}
+
+func TestExecutor_NamesAnUpdateOfJava(t *testing.T) {
+	const cannotRun = `java.io.IOException: Cannot run program "python3": `
+	for _, text := range []string{
+		cannotRun + "error=0, Failed to exec spawn helper: pid: 32635, exit value: 1",
+		cannotRun + "Failed to exec spawn helper: pid: 32631, exit code: 1, error: 0 (none) \nPossible reasons:\n" +
+			"  - Spawn helper ran into JDK version mismatch\nPossible solutions:\n  - Restart JVM, especially after in-place JDK updates\n",
+		"java.lang.InternalError: Error loading java.security file",
+		"java.lang.Error: java.io.FileNotFoundException: /opt/jdk/lib/tzdb.dat (No such file or directory)",
+		"java.lang.UnsatisfiedLinkError: no management in system library path: /opt/jdk/lib",
+	} {
+		log := "27/01/05 17:00:00 ERROR Executor: Exception in task 0.0 in stage 0.0 (TID 0)\n" + text + "\n\tat a.B.c(B.java:1)\n"
+		if got := ofJVM(t, func(l Logs) Finding { return LastTask(l.Stderr) }, Logs{Stderr: log}); !strings.Contains(got.Cause, "Java was probably updated") {
+			t.Errorf("%s: got %q, want the update as the cause", text, got)
 		}
 	}
 }
@@ -200,7 +217,7 @@ func TestLastLine_SkipsNoise(t *testing.T) {
 		"Traceback (most recent call last):\n  File \"job.py\"\nValueError: bad\n{\"ts\":\"2026\",\"level\":\"INFO\",\"msg\":\"bye\"}\n": "ValueError: bad",
 		"WARNING: Using incubator modules\n26/01/02 03:04:05 WARN NativeCodeLoader: no library\n":                                        "",
 	} {
-		if got := LastLine(tail); got != want {
+		if got := ofJVM(t, func(l Logs) Finding { return Finding{Quote: LastLine(l.Stderr)} }, Logs{Stderr: tail}).Quote; got != want {
 			t.Errorf("%q: got %q, want %q", tail, got, want)
 		}
 	}
@@ -228,7 +245,7 @@ func TestProgram_NamesWhatWorkersHide(t *testing.T) {
 		"git@example.org: Permission denied (publickey).":                                   "",
 		"cannot parse /tmp/in": "",
 	} {
-		if got := Program(Logs{Stderr: line}).Remedy; !strings.Contains(got, want) || want == "" && got != "" {
+		if got := ofProgram(t, Logs{Stderr: line}).Remedy; !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got the remedy %q, want %q", line, got, want)
 		}
 	}

@@ -28,6 +28,9 @@ var (
 	// startedUp matches the last line of Ivy's output, and the first lines of a SparkContext and an executor.
 	startedUp = regexp.MustCompile(`(?s)^.*(:: retrieving ::|Running Spark version|Started daemon with process name)` +
 		`[^\n]*`)
+	// shuttingDown matches the first line that Spark logs when its process exits.
+	shuttingDown = regexp.MustCompile(
+		`Invoking stop\(\) from shutdown hook|SparkContext is stopping|Shutdown hook called`)
 )
 
 // ownLine starts the lines that Hearth adds to a log.
@@ -57,7 +60,7 @@ func (l Logs) lastLine(stdout, stderr string) string {
 func bindError(stderr string) string {
 	const maxLines = 5
 	seen := 0
-	for _, line := range slices.Backward(recentLines(stderr)) {
+	for _, line := range slices.Backward(beforeShutdown(recentLines(stderr))) {
 		switch {
 		case indented(line):
 		case seen == maxLines || routine(line) || strings.HasPrefix(line, "Traceback ("):
@@ -71,11 +74,23 @@ func bindError(stderr string) string {
 	return ""
 }
 
+// beforeShutdown drops the routine lines at the end if they are those of Spark's shutdown.
+func beforeShutdown(lines []string) []string {
+	n := len(lines)
+	for n > 0 && routine(lines[n-1]) {
+		n--
+	}
+	if n < len(lines) && shuttingDown.MatchString(lines[n]) {
+		return lines[:n]
+	}
+	return lines
+}
+
 // LastLine returns the line in the tail of a JVM's output that best explains its failure, or "". That is the last line
 // since the start-up that is not a stack frame or routine, and is usually the innermost "Caused by". Any number of
 // routine lines may follow it, because Spark logs its shutdown.
 func LastLine(tail string) string {
-	tail = tail[max(0, len(tail)-recentBytes):]
+	tail = recent(tail)
 	for _, line := range slices.Backward(recentLines(tail[len(startedUp.FindString(tail)):])) {
 		if !indented(line) && !routine(line) {
 			return line
@@ -103,10 +118,28 @@ func lastProgramLine(tail string) (last string) {
 
 // recentLines returns the lines near the end of tail that are not blank. A progress bar ends its lines with "\r".
 func recentLines(tail string) []string {
-	lines := strings.FieldsFunc(tail[max(0, len(tail)-recentBytes):], func(r rune) bool {
+	lines := strings.FieldsFunc(recent(tail), func(r rune) bool {
 		return r == '\n' || r == '\r'
 	})
 	return slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" })
+}
+
+// recent returns the whole lines in the last recentBytes of tail.
+func recent(tail string) string {
+	if len(tail) <= recentBytes {
+		return tail
+	}
+	return WholeLines(tail[len(tail)-recentBytes-1:])
+}
+
+// WholeLines drops the first line of a tail that was cut from a longer log. That line may have lost its start, and
+// with it the level that marks it as routine. It is kept if it is the only one.
+func WholeLines(tail string) string {
+	_, rest, _ := strings.Cut(tail, "\n")
+	if strings.TrimSpace(rest) == "" {
+		return tail
+	}
+	return rest
 }
 
 func indented(line string) bool { return line[0] == ' ' || line[0] == '\t' }

@@ -26,7 +26,7 @@ func TestDriver_QuotesNoStartupOutput(t *testing.T) {
 		"unknown and old": {Logs{Stdout: "no orders\n", Stderr: "some agent 1.0 is attached\n", OldStderr: true}, "no orders"},
 		"own stderr":      {Logs{Stdout: "3 rows\n", Stderr: ivy + started + "no orders\n" + shutdown}, "no orders"},
 	} {
-		if got := Driver(tc.logs).String(); got != tc.want {
+		if got := ofJVM(t, Driver, tc.logs).String(); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}
@@ -51,7 +51,7 @@ func TestProgram_QuotesItsOwnLastLine(t *testing.T) {
 		"logged at exit":  {Logs{Stderr: "KeyError: 1\nINFO:job:closing\n"}, "KeyError: 1"},
 		"Hearth's line":   {Logs{Stderr: "no orders\nWARNING: Hearth: killed \"sleep\"\n"}, "no orders"},
 	} {
-		if got := Program(tc.logs).String(); got != tc.want {
+		if got := ofProgram(t, tc.logs).String(); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}
@@ -78,16 +78,16 @@ func TestPortsInUse_FromErrorOrOptions(t *testing.T) {
 		{"0 ERROR Backend: Executor self-exiting due to : Unable to create executor\njava.net.BindException: Address already in use: " +
 			"Service 'NettyBlockTransferService' failed after 0 retries (starting from 7079)! Consider\n", agent + "9405:a", "7079"},
 	} {
-		f := Executor(Logs{Stderr: tc.stderr})
+		f := ofJVM(t, Executor, Logs{Stderr: tc.stderr})
 		if got := strings.Join(PortsInUse(f.String(), tc.options), " "); f.Cause != PortInUse || got != tc.want {
 			t.Errorf("%s: got %q and the ports %q, want %q", tc.options, f, got, tc.want)
 		}
 	}
-	if got := Program(Logs{Stderr: exporter}).Cause; got != PortInUse {
+	if got := ofProgram(t, Logs{Stderr: exporter}).Cause; got != PortInUse {
 		t.Errorf("a command: got the cause %q, want %q", got, PortInUse)
 	}
 	survived := "Could not start Jolokia agent: " + bind + "26/01/02 03:04:05 WARN NativeCodeLoader: no library\nno orders\n"
-	if got := Driver(Logs{Stderr: survived}).String(); got != "no orders" {
+	if got := ofJVM(t, Driver, Logs{Stderr: survived}).String(); got != "no orders" {
 		t.Errorf("a driver that went on: got %q, want its last line", got)
 	}
 }

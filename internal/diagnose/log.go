@@ -69,6 +69,9 @@ func reportedError(l Logs) []string {
 			return chain
 		}
 	}
+	if l.ExitMessage != "" {
+		return []string{l.ExitMessage}
+	}
 	if chain := sqlError(stderr); chain != nil {
 		return chain
 	}

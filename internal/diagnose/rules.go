@@ -53,7 +53,7 @@ type rule struct {
 }
 
 // rules lists the specific before the general. docs/users/troubleshooting.md quotes the commonest causes.
-var rules = []rule{ //nolint:gochecknoglobals // a constant table
+var rules = append(kerberosRules(), []rule{ //nolint:gochecknoglobals // a constant table
 	{
 		pattern: regexp.MustCompile(`Not enough memory to build and broadcast the table|` +
 			`Cannot broadcast the table that is larger.*`),
@@ -133,6 +133,13 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		pattern:  regexp.MustCompile(`Python in worker has different version.*? in driver:? [\d.]+`),
 		cause:    "the Python versions differ",
 		executor: "set --python or spark.pyspark.python to match the driver",
+	},
+	{
+		// A running JVM cannot use the spawn helper of another release, or load the libraries of a removed one.
+		pattern: regexp.MustCompile(`Failed to exec spawn helper|Error loading java\.security file|` +
+			`FileNotFoundException: \S+/lib/tzdb\.dat|UnsatisfiedLinkError: no \w+ in system library path.*`),
+		cause:    "Java was probably updated or removed while the job ran",
+		executor: "run the job again, and drain a worker before you update its Java",
 	},
 	{
 		pattern:  regexp.MustCompile(`Cannot run program "[^"]*python[\d.]*".*`),
@@ -353,7 +360,7 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		cause:    "something other than Hearth killed it",
 		executor: "check the host's log for an administrator or an out-of-memory killer",
 	},
-}
+}...)
 
 const (
 	exitOutOfMemory = 52

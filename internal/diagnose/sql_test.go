@@ -32,7 +32,7 @@ func TestDriver_QuotesTheErrorOfSparkSQL(t *testing.T) {
 		},
 		"in the driver": {started + failedIn + refused + "no catalog\n" + refused + stopped, "java.net.ConnectException: refused"},
 	} {
-		if got := Driver(Logs{Stdout: "0 failed\n", Stderr: tc.stderr}).String(); got != tc.want {
+		if got := ofJVM(t, Driver, Logs{Stdout: "0 failed\n", Stderr: tc.stderr}).String(); got != tc.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, tc.want)
 		}
 	}

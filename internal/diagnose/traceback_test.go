@@ -20,9 +20,9 @@ func TestQuote_StartsAtTheExceptionsName(t *testing.T) {
 		}
 		log := string(data)
 		for process, got := range map[string]Finding{
-			"driver":             Driver(Logs{Stdout: log + "INFO:py4j.clientserver:Closing down clientserver connection\n"}),
-			"program":            Program(Logs{Stderr: log}),
-			"program, on stdout": Program(Logs{Stdout: log}),
+			"driver":             ofJVM(t, Driver, Logs{Stdout: log + "INFO:py4j.clientserver:Closing down clientserver connection\n"}),
+			"program":            ofProgram(t, Logs{Stderr: log}),
+			"program, on stdout": ofProgram(t, Logs{Stdout: log}),
 		} {
 			if !strings.HasPrefix(got.Quote, want) || strings.Contains(got.Quote, "py4j") {
 				t.Errorf("%s in a %s: got %q, want %q", name, process, got.Quote, want)
@@ -33,7 +33,7 @@ func TestQuote_StartsAtTheExceptionsName(t *testing.T) {
 
 func TestQuote_IncludesAMessageThatStartsOnTheNextLine(t *testing.T) {
 	log := "Traceback (most recent call last):\n  File \"a.py\", line 1\n    load()\nDatasetError: \nno dataset 'orders'\n"
-	if got, want := Driver(Logs{Stdout: log}).Quote, "DatasetError: no dataset 'orders'"; got != want {
+	if got, want := ofJVM(t, Driver, Logs{Stdout: log}).Quote, "DatasetError: no dataset 'orders'"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -45,12 +45,12 @@ func TestQuote_IgnoresACaughtExceptionAndATable(t *testing.T) {
 		{Stderr: caught + "[ERROR] no orders\n"}:                        "[ERROR] no orders",
 		{Stdout: caught + "ann,42\nDone\n"}:                             "",
 	} {
-		if got := Program(logs).Quote; got != want {
+		if got := ofProgram(t, logs).Quote; got != want {
 			t.Errorf("%+v: got %q, want %q", logs, got, want)
 		}
 	}
 	table := "| 12:30 in Paris |\n|Traceback (most recent call last)|\ntotal: 5\nfatal: no orders\n"
-	if got, want := Driver(Logs{Stdout: table}).Quote, "fatal: no orders"; got != want {
+	if got, want := ofJVM(t, Driver, Logs{Stdout: table}).Quote, "fatal: no orders"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"regexp"
 	"strings"
 	"syscall"
@@ -31,7 +32,8 @@ const (
 	// MaxBytes limits the total size after extraction.
 	MaxBytes = 4 << 30
 
-	maxNameBytes = 1024
+	maxNameBytes    = 1024
+	copyBufferBytes = 64 << 10
 	// maxIndexBytes limits the zip file's central directory, which package zip keeps in memory.
 	maxIndexBytes = 16 << 20
 )
@@ -59,11 +61,13 @@ func Extract(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	x := extractor{root: root, buffer: make([]byte, copyBufferBytes)}
+	defer x.closeParent()
 	for _, entry := range entries {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := extractEntry(root, entry); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := x.extract(entry); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
@@ -111,22 +115,52 @@ func checkFreeSpace(file *os.File, bytes uint64) error {
 	return nil
 }
 
-// extractEntry creates no parents, so that MaxEntries also limits the directories.
-func extractEntry(root *os.Root, entry *zip.File) error {
+// extractor creates the entries of one archive. An array extracts its project once for each index, so the extractor
+// shares a buffer among the entries, and keeps the directory of the last entry open for the next.
+type extractor struct {
+	root       *os.Root
+	buffer     []byte
+	parent     *os.Root // nil if none is open
+	parentName string
+}
+
+// extract creates no parents, so that MaxEntries also limits the directories.
+func (x *extractor) extract(entry *zip.File) error {
 	if dir, ok := strings.CutSuffix(entry.Name, "/"); ok {
-		return root.Mkdir(dir, 0o700)
+		return x.root.Mkdir(dir, 0o700)
+	}
+	if err := x.openParent(path.Dir(entry.Name)); err != nil {
+		return err
 	}
 	in, err := entry.Open()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	out, err := root.OpenFile(entry.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600|entry.Mode()&0o100)
+	// O_NONBLOCK means nothing for a regular file, but saves package os four system calls.
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL | syscall.O_NONBLOCK
+	out, err := x.parent.OpenFile(path.Base(entry.Name), flags, 0o600|entry.Mode()&0o100)
 	if err != nil {
-		return err
+		return fmt.Errorf("create %q: %w", entry.Name, err)
 	}
-	_, err = io.Copy(out, io.LimitReader(in, MaxBytes))
+	// The struct hides the file's ReadFrom, which would allocate its own buffer.
+	_, err = io.CopyBuffer(struct{ io.Writer }{out}, io.LimitReader(in, MaxBytes), x.buffer)
 	return errors.Join(err, out.Close())
+}
+
+func (x *extractor) openParent(name string) (err error) {
+	if x.parent == nil || x.parentName != name {
+		x.closeParent()
+		x.parentName = name
+		x.parent, err = x.root.OpenRoot(name)
+	}
+	return err
+}
+
+func (x *extractor) closeParent() {
+	if x.parent != nil {
+		_ = x.parent.Close()
+	}
 }
 
 var errTooLarge = fmt.Errorf("a project may have at most %d files and %d GiB", MaxEntries, MaxBytes>>30)

@@ -3,6 +3,7 @@ package projectzip
 import (
 	"archive/zip"
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -46,6 +47,22 @@ func TestExtract_CreatesOnlyPrivateFilesAndDirectories(t *testing.T) {
 	}
 	if text, _ := os.ReadFile(filepath.Join(dir, "kept")); string(text) != "own" {
 		t.Errorf("an existing file became %q", text)
+	}
+}
+
+func TestExtract_PutsEachFileIntoItsOwnDirectory(t *testing.T) {
+	var entries []*zip.FileHeader
+	for _, name := range []string{"a/", "a/1", "a/b/", "a/b/2", "a/3", "4", "c/", "c/1", "missing/5"} {
+		entries = append(entries, &zip.FileHeader{Name: name})
+	}
+	dir, err := extract(t, entries...)
+	if !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("got the error %v, want one about the missing directory", err)
+	}
+	for _, entry := range entries[:len(entries)-1] {
+		if _, err := os.Stat(filepath.Join(dir, entry.Name)); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

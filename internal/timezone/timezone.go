@@ -20,7 +20,7 @@ const UTC = "UTC"
 //go:embed zoneinfo.zip
 var zipped string
 
-//nolint:gochecknoglobals // caches of the embedded and of the host's database
+//nolint:gochecknoglobals // caches of the embedded database
 var (
 	database = sync.OnceValue(func() *zip.Reader {
 		r, _ := zip.NewReader(strings.NewReader(zipped), int64(len(zipped))) // every test reads it
@@ -34,7 +34,6 @@ var (
 		}
 		return names
 	})
-	loaded sync.Map // name to *time.Location
 )
 
 // areaAndCity is the form of a zone that IANA may have added since this binary was built.
@@ -51,7 +50,14 @@ func Parse(name string) (string, error) {
 			return name, nil
 		}
 	}
-	return "", fmt.Errorf("unknown time zone %.64q; give an IANA name, such as %s", name, example(name))
+	return "", unknownError(name)
+}
+
+// unknownError finds its suggestion only when it is printed, because every submission asks whether its TZ names a zone.
+type unknownError string
+
+func (e unknownError) Error() string {
+	return fmt.Sprintf("unknown time zone %.64q; give an IANA name, such as %s", string(e), example(string(e)))
 }
 
 // example returns the zone of the city in a wrong name, if there is one.
@@ -71,15 +77,12 @@ func Names() []string { return slices.Sorted(maps.Values(spellings())) }
 // Rules returns the embedded TZif file of a zone. name is a result of Parse.
 func Rules(name string) ([]byte, error) { return fs.ReadFile(database(), name) }
 
-// Load returns the zone with a name that Parse accepts. It prefers the host's rules, which may be newer.
+// Load returns the zone with a name that Parse accepts. It prefers the host's rules, which may be newer. It reads
+// them each time, so that a running master follows an update of tzdata.
 func Load(name string) (*time.Location, error) {
 	name, err := Parse(name)
 	if err != nil {
 		return nil, err
-	}
-	cached, _ := loaded.Load(name)
-	if location, ok := cached.(*time.Location); ok {
-		return location, nil
 	}
 	location, err := time.LoadLocation(name)
 	if err != nil {
@@ -89,7 +92,6 @@ func Load(name string) (*time.Location, error) {
 	if err != nil {
 		return nil, fmt.Errorf("time zone %s: %w", name, err)
 	}
-	loaded.Store(name, location)
 	return location, nil
 }
 

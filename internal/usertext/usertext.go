@@ -57,6 +57,19 @@ func ReadFileBytes(path string, limit int64) ([]byte, error) {
 	return data, err
 }
 
+// MaxSettingsBytes limits the settings of other programs, such as .gitignore and pip.conf.
+const MaxSettingsBytes = 1 << 20
+
+// ReadSettings returns the bytes of another program's settings. As for that program, a file that is missing or
+// unreadable is empty, so the only error is a TooLargeError.
+func ReadSettings(path string) ([]byte, error) {
+	data, err := ReadFileBytes(path, MaxSettingsBytes)
+	if _, tooLarge := errors.AsType[TooLargeError](err); tooLarge {
+		return nil, err
+	}
+	return data, nil
+}
+
 // Read is Decode for all of r. It returns a TooLargeError as soon as it has read more than limit bytes, which are
 // counted before decoding.
 func Read(r io.Reader, limit int64, comments ...*regexp.Regexp) (string, error) {

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -23,33 +21,29 @@ const (
 	maxS3Requests = 16
 	// s3Attempts is low so that the alarm shows the cause instead of a timeout. Workers retry.
 	s3Attempts = 3
-	// iamTimeout bounds a request for the machine's role. Outside a cloud, nothing responds to it.
-	iamTimeout = time.Second
 )
 
 // s3Store keeps objects in a bucket. The key of an object is its name after the prefix.
 type s3Store struct {
 	client         *minio.Client
+	creds          *s3Credentials
 	bucket, prefix string
 }
 
 // newS3Store returns a store for a bucket without making a request, so a master starts even if S3 is down.
-// Credentials come from AWS's environment variables, its credentials file or the machine's role, in that order.
 func newS3Store(endpoint, bucket, prefix string) (*s3Store, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil {
 		return nil, fmt.Errorf("archive.s3_endpoint: %w", err)
 	}
-	creds := credentials.NewChainCredentials([]credentials.Provider{
-		&credentials.EnvAWS{},
-		&credentials.FileAWSCredentials{},
-		&credentials.IAM{Client: &http.Client{Timeout: iamTimeout}},
+	creds := newS3Credentials()
+	client, err := minio.New(u.Host, &minio.Options{
+		Creds: credentials.New(creds), Secure: u.Scheme == "https", MaxRetries: s3Attempts,
 	})
-	client, err := minio.New(u.Host, &minio.Options{Creds: creds, Secure: u.Scheme == "https", MaxRetries: s3Attempts})
 	if err != nil {
 		return nil, fmt.Errorf("archive.s3_endpoint: %w", err)
 	}
-	return &s3Store{client: client, bucket: bucket, prefix: prefix}, nil
+	return &s3Store{client: client, creds: creds, bucket: bucket, prefix: prefix}, nil
 }
 
 // requestEach makes one request for each item, up to maxS3Requests concurrently. The first error cancels the
@@ -68,7 +62,7 @@ func (s *s3Store) PutObjects(ctx context.Context, objects []wire.ArchiveObject) 
 	return requestEach(ctx, objects, func(ctx context.Context, o wire.ArchiveObject) error {
 		body := bytes.NewReader(o.Data)
 		_, err := s.client.PutObject(ctx, s.bucket, s.prefix+o.Name, body, body.Size(), minio.PutObjectOptions{})
-		return err
+		return s.creds.explain(err)
 	})
 }
 
@@ -76,7 +70,7 @@ func (s *s3Store) PutObjects(ctx context.Context, objects []wire.ArchiveObject) 
 func (s *s3Store) GetObject(ctx context.Context, name string) ([]byte, error) {
 	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
-		return nil, err
+		return nil, s.creds.explain(err)
 	}
 	defer body.Close()
 	return io.ReadAll(io.LimitReader(body, maxObjectBytes))
@@ -88,7 +82,7 @@ func (s *s3Store) eachName(ctx context.Context, namePrefix string, visit func(na
 	options := minio.ListObjectsOptions{Prefix: s.prefix + namePrefix, Recursive: true}
 	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
 		if o.Err != nil {
-			return o.Err
+			return s.creds.explain(o.Err)
 		}
 		visit(strings.TrimPrefix(o.Key, s.prefix))
 	}
@@ -131,7 +125,7 @@ func (s *s3Store) scan(ctx context.Context, visit func(shard string, names []str
 // remove implements store.
 func (s *s3Store) remove(ctx context.Context, names []string) error {
 	return requestEach(ctx, names, func(ctx context.Context, name string) error {
-		return s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+		return s.creds.explain(s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}))
 	})
 }
 

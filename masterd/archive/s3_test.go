@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/test/support/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestS3Store_ListsByShard(t *testing.T) {
@@ -46,5 +48,47 @@ func TestS3Store_ListsByShard(t *testing.T) {
 	listed, err := s.ListObjects(t.Context(), app)
 	if diff := cmp.Diff(want[app], listed); err != nil || diff != "" {
 		t.Errorf("one shard: %v (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestS3Store_SaysWhyItHasNoCredentials(t *testing.T) {
+	testtier.Real(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/role" {
+			w.WriteHeader(http.StatusTeapot)
+			return
+		}
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer server.Close()
+	for _, kv := range os.Environ() {
+		if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", server.URL+"/role") // instead of the cloud's metadata address
+	dir := t.TempDir()
+	t.Setenv("AWS_CONFIG_FILE", dir+"/config")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", dir+"/credentials")
+	for content, want := range map[string]string{
+		"":                     "/credentials: no such file or directory; machine's role: 418",
+		"[default]\nhunter2\n": "credentials file: key-value delimiter not found; ",
+		"[default]\naws_access_key_id=a\naws_secret_access_key=hunter2\n": "Access Denied",
+	} {
+		os.Remove(dir + "/credentials")
+		if content != "" {
+			if err := os.WriteFile(dir+"/credentials", []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s, err := newS3Store(server.URL, "logs", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprint(s.PutObjects(t.Context(), []wire.ArchiveObject{{Name: probeName}}))
+		explained, hasKey := strings.Contains(got, "found no S3 credentials"), strings.Contains(content, "aws_")
+		if !strings.Contains(got, want) || strings.Contains(got, "hunter2") || explained == hasKey {
+			t.Errorf("file %q: got %s, want %q without the secret", content, got, want)
+		}
 	}
 }

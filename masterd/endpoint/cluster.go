@@ -51,7 +51,7 @@ func (s *ClusterService) SubmitJob(
 	if spec.IsDriver() && model.IsDriver(model.JobID(call.Credential)) {
 		limit.TurnFrom(ctx).Charge(limit.CommitCost) // as for any other denial, which is audited
 		return api.SubmitJobResponse{}, model.RejectNotOwner.Err(
-			call.Credential + " cannot submit a driver, only register applications: use an access token")
+			call.Credential + " cannot submit a driver, only register applications: " + model.DriverTokenFix)
 	}
 	sizing, err := s.prepareSpec(ctx, call, &spec)
 	if err != nil {

@@ -38,7 +38,7 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 		etl := api.ScheduleRef{User: "ann", Name: "etl"}
 		set := api.SetScheduleRequest{Cron: "@yearly", Submission: batch("etl")}
 		_, setErr := schedules.SetSchedule(ctx, callOf("ann", "set"), set)
-		run, runErr := schedules.RunSchedule(ctx, callOf("ann", "run"), etl)
+		run, runErr := schedules.RunSchedule(ctx, callOf("ann", "run"), api.RunScheduleRequest{Schedule: etl})
 		own, ownErr := cluster.SubmitJob(ctx, callOf("bob", "own"), batch("own"))
 		if err := errors.Join(setErr, runErr, ownErr); err != nil {
 			t.Fatal(err)
@@ -51,8 +51,8 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 		lost.Queue = "none"
 		second := func(_ any, err error) error { return err }
 		for what, err := range map[string]error{
-			"run her schedule":       second(schedules.RunSchedule(ctx, bob, etl)),
-			"run an active schedule": second(schedules.RunSchedule(ctx, callOf("ann", "again"), etl)),
+			"run her schedule":       second(schedules.RunSchedule(ctx, bob, api.RunScheduleRequest{Schedule: etl})),
+			"run an active schedule": second(schedules.RunSchedule(ctx, callOf("ann", "again"), api.RunScheduleRequest{Schedule: etl})),
 			"pause her schedule":     schedules.ChangeSchedule(ctx, bob, etl, model.SchedulePause),
 			"kill her job":           cluster.KillJob(ctx, bob, run.ID, ""),
 			"resize her job":         cluster.SetTargets(ctx, bob, api.SetTargetsRequest{App: run.ID, Token: "wrong"}),
@@ -62,14 +62,14 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 				t.Errorf("%s: got %v, want a refusal", what, err)
 			}
 		}
-		if got, err := schedules.RunSchedule(ctx, callOf("ann", "run"), etl); err != nil || got.ID != run.ID {
+		if got, err := schedules.RunSchedule(ctx, callOf("ann", "run"), api.RunScheduleRequest{Schedule: etl}); err != nil || got.ID != run.ID {
 			t.Errorf("retry of a run: got %s, %v, want %s", got.ID, err, run.ID)
 		}
 		if got, err := cluster.SubmitJob(ctx, callOf("bob", "own"), batch("own")); err != nil || got != own {
 			t.Errorf("retry of a submission: got %+v, %v, want %+v", got, err, own)
 		}
 		// The FSM takes this for a retry, before it authorizes anything.
-		_, _ = schedules.RunSchedule(ctx, callOf("bob", "own"), etl)
+		_, _ = schedules.RunSchedule(ctx, callOf("bob", "own"), api.RunScheduleRequest{Schedule: etl})
 		if got := m.Node.LastIndex() - before; got != 0 || prepared != 0 {
 			t.Errorf("got %d entries and %d prepared jobs, want none", got, prepared)
 		}

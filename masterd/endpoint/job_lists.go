@@ -35,7 +35,7 @@ func (vs *Views) jobs(v *fsm.View, who api.Reader, req api.JobsRequest) (out api
 	out.OldestAt, out.HistoryFull = historyExtent(v, req.User)
 	waitOf := vs.waits(v, who)
 	out.Jobs, out.NextPageToken, err = list[*model.Job, api.JobView]{
-		name: "jobs", from: jobFilter{v, req}.from,
+		name: "jobs", from: jobFilter{vs, v, req, strings.ToLower(req.Name)}.from,
 		row: func(j *model.Job) api.JobView {
 			row := vs.jobRow(v, j, who)
 			if !req.Brief {
@@ -58,8 +58,10 @@ func (vs *Views) jobRow(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
 
 // jobFilter selects the jobs of a request.
 type jobFilter struct {
-	v   *fsm.View
-	req api.JobsRequest
+	vs   *Views
+	v    *fsm.View
+	req  api.JobsRequest
+	name string // req.Name in lower case
 }
 
 // from implements list.from. It tests the records of the history as they are, and rebuilds only the jobs that pass.
@@ -99,6 +101,9 @@ func (f jobFilter) passesActive(j *model.Job) bool {
 	if !inState && f.req.State == model.JobWaiting {
 		inState = explain.Waits(f.v.At(f.v.Tick()), j)
 	}
+	if f.req.State == api.StateCrashing {
+		inState = f.vs.crashing(f.v, j)
+	}
 	return inState && f.passesName(j.ID, j.Spec.Name) && f.passesStopping(j.ID)
 }
 
@@ -115,14 +120,22 @@ func (f jobFilter) passesStopping(id model.JobID) bool {
 	return !f.req.Stopping || f.v.StoppingProcesses(id) > 0
 }
 
-// passesName tests the name of a job, and then those of a driver's applications.
+// passesName tests the name and the ID of a job, and then those of a driver's applications.
 func (f jobFilter) passesName(id model.JobID, name string) bool {
-	if strings.Contains(name, f.req.Name) {
+	if f.name == "" || f.matches(id, name) {
 		return true
 	}
 	return model.IsDriver(id) && slices.ContainsFunc(f.v.AppsOfDriver(id), func(app model.JobID) bool {
-		return strings.Contains(appName(f.v, app), f.req.Name)
+		return f.matches(app, appName(f.v, app))
 	})
+}
+
+// matches takes the filter for an ID only if it goes beyond the first hyphen, or else "app" would match every job.
+func (f jobFilter) matches(id model.JobID, name string) bool {
+	if strings.Contains(strings.ToLower(name), f.name) {
+		return true
+	}
+	return strings.HasPrefix(string(id), f.name) && len(f.name) > strings.IndexByte(string(id), '-')+1
 }
 
 // activeJobs merges the active drivers with the applications that are jobs on their own, by the time of their

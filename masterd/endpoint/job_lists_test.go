@@ -69,6 +69,11 @@ func TestJobs_Filters(t *testing.T) {
 		{SinceMs: killedAt + 1}:                {running, waiting},
 		{All: true, User: "bob"}:               {waiting},
 		{All: true, Name: "etl"}:               {running, killed},
+		{All: true, Name: "ETL"}:               {running, killed},
+		{All: true, Name: string(killed)}:      {killed},
+		{All: true, Name: string(sparkApp)}:    {failed},
+		{All: true, Name: "app-"}:              nil,
+		{State: api.StateCrashing}:             nil,
 		{All: true, Name: "job"}:               {failed},
 		{All: true, Queue: "none"}:             nil,
 		{Queue: model.QueueDefault, Name: "t"}: {running, waiting},
@@ -144,7 +149,7 @@ func TestJobs_ClusterModeRowSumsItsApplications(t *testing.T) {
 func TestJobs_WaitingJobsKeepTheirPositions(t *testing.T) {
 	r := newListRig(t)
 	r.submitMixed(7)
-	want := r.views.explainer(r.View(), r.who).WaitingIDs()
+	want := r.views.explainer(r.View(), r.who, true).WaitingIDs()
 	got := make([]model.JobID, len(want))
 	for _, row := range r.list(api.JobsRequest{State: model.JobWaiting, Page: api.Page{PageSize: 3}}) {
 		got[row.Wait.Position-1] = row.ID
@@ -195,5 +200,22 @@ func TestJobs_ElasticTargetMakesUpForSmallExecutors(t *testing.T) {
 	}
 	if got := r.views.appView(r.View(), a, r.who); got.Target != 3 || !got.ElasticExecutors {
 		t.Errorf("got the target %d and elastic %t, want 3 and true", got.Target, got.ElasticExecutors)
+	}
+}
+
+func TestCauseOf_KillWithoutItsReason(t *testing.T) {
+	evicted := &model.Executor{State: model.ExecutorKilled, Cause: model.CauseKill}
+	for _, tc := range []struct {
+		kind  model.Kind
+		state model.JobState
+		want  model.Cause
+	}{
+		{model.KindSpark, model.JobFailed, api.CauseReleased},
+		{model.KindSpark, model.JobKilled, model.CauseKill},
+		{model.KindBatch, model.JobFailed, model.CauseKill},
+	} {
+		if got := causeOf(&model.Job{Spec: model.JobSpec{Kind: tc.kind}, State: tc.state}, evicted); got != tc.want {
+			t.Errorf("%s job that is %s: got %s, want %s", tc.kind, tc.state, got, tc.want)
+		}
 	}
 }

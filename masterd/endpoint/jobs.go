@@ -216,12 +216,8 @@ func (vs *Views) mergedDetail(v *fsm.View, d *model.Job, who api.Reader) api.Job
 
 // countExits adds all terminated executors of a to counts.
 func countExits(counts map[model.Cause]int, a *model.Job) {
-	// An evicted record leaves only its cause. Nearly all kills are releases if the job has finished, or is a Spark
-	// application that still runs.
-	runningSpark := a.IsSparkApp() && !a.State.Terminal()
-	killsAreReleases := runningSpark || a.State == model.JobFinished
 	for cause, n := range a.FinishedCount {
-		if cause == model.CauseKill && killsAreReleases {
+		if cause == model.CauseKill && killsAreReleases(a) {
 			cause = api.CauseReleased
 		}
 		counts[cause] += n

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/scheduler/explain"
+	"github.com/hearthd/hearth/web"
 )
 
 // sendFunc delivers one chunk of a log to its reader. An error ends the read.
@@ -179,8 +180,7 @@ func noLogError(v *fsm.View, ref model.ExecutorRef, workerErr, archiveErr error)
 	case !wasPlaced(v, ref):
 		return workerErr // no such process is known
 	case errors.Is(archiveErr, model.ErrNotFound):
-		return fmt.Errorf("%w; the archive has none either: "+
-			"the process wrote nothing, or its output has expired or was never sent", workerErr)
+		return fmt.Errorf("%w; the archive has none either: %w", workerErr, web.ErrNotArchived)
 	default:
 		return archiveErr // the archive failed, and may have the log
 	}

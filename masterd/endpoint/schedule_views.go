@@ -110,6 +110,9 @@ func (vs *Views) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView
 	}
 	view := vs.scheduleView(who, j, model.MaxRuns)
 	view.Problems = append(view.Problems, vs.checker(v).problemsFor(who, j)...)
+	if table, err := recurring.NewTimetable(j); err == nil { // the error is among the problems
+		view.Chain = chainView(v, j, table.Format)
+	}
 	return view, nil
 }
 
@@ -124,9 +127,9 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 	s := j.Schedule
 	view := api.ScheduleView{
 		Version: api.ViewVersion, Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue,
-		Cron: s.Cron, TimeZone: s.TimeZone, Paused: s.Paused, Notify: j.Notify,
+		Cron: s.Cron, After: s.After, TimeZone: s.TimeZone, Paused: s.Paused, Notify: j.Notify,
 		SubmittedAt: model.RFC3339(s.SubmittedWall), LastSuccessAt: model.RFC3339(j.LastSuccessWall),
-		Next: []string{}, Problems: []string{}, Runs: []api.RunView{},
+		Next: []string{}, Queued: []string{}, Problems: []string{}, Runs: []api.RunView{},
 	}
 	view.Kind, view.DeployMode = submittedKind(s.Kind, s.Submission)
 	format := model.RFC3339
@@ -137,15 +140,23 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 		if recurring.AheadOfClock(s, now) {
 			view.Problems = append(view.Problems, table.ClockProblem())
 		}
-		for due := s.NextDueWall; !s.Paused && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
+		hasTimes := !s.Paused && s.After == ""
+		for due := s.NextDueWall; hasTimes && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
 			view.Next = append(view.Next, format(due))
 		}
+	}
+	view.Backfill = backfillView(s.Backfill, format)
+	for _, q := range s.Queued {
+		view.Queued = append(view.Queued, format(q.Wall))
 	}
 	for _, r := range slices.Backward(j.LatestRuns(runs)) {
 		run := api.RunView{
 			ID: r.ID, State: r.State, Extra: r.Extra, DueAt: r.ScheduledTime, DueCount: r.DueCount,
 			SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
-			EndedAt: model.RFC3339(r.EndedWall),
+			EndedAt: model.RFC3339(r.EndedWall), StoppedBy: r.StoppedBy, StoppedByRun: r.StoppedByRun,
+		}
+		if r.ID == "" {
+			run.DueAt = format(r.DueWall())
 		}
 		if r.DueCount > 0 {
 			run.DueAt, run.LastDueAt = format(r.Due.FirstWall), format(r.Due.LastWall)

@@ -64,9 +64,12 @@ func (s *ScheduleService) SetSchedule(
 		return api.SetScheduleResponse{}, err
 	}
 	set := &replogv1.SetSchedule{Submission: submission, Cron: strings.Join(strings.Fields(req.Cron), " ")}
+	set.After = model.TrimText(req.After, model.MaxNameBytes)
 	var old *model.NamedJob
 	res, err := s.commit(ctx, call, func() (_ *replogv1.Command, err error) {
-		set.TimeZone, err = scheduleZone(s.Views.View(), key, req.TimeZone)
+		if set.GetAfter() == "" {
+			set.TimeZone, err = scheduleZone(s.Views.View(), key, req.TimeZone)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +129,11 @@ func (s *ScheduleService) planSubmission(
 		if !ok || j.Schedule == nil {
 			j = nil
 		}
-		advance, err := recurring.Submit(j, set.GetCron(), set.GetTimeZone(), s.Views.Wall().UnixMilli())
+		now := s.Views.Wall().UnixMilli()
+		advance, err := recurring.SubmitStep(j, now), error(nil)
+		if set.GetAfter() == "" {
+			advance, err = recurring.Submit(j, set.GetCron(), set.GetTimeZone(), now)
+		}
 		losesRun := advance.GetPassed() != nil && !j.Schedule.Paused
 		if !losesRun || time.Since(began) >= dueRunTimeout {
 			return j, advance, err
@@ -173,41 +180,6 @@ func (s *ScheduleService) ChangeSchedule(
 		return &replogv1.Command{Kind: &replogv1.Command_ChangeSchedule{ChangeSchedule: change}}, nil
 	})
 	return err
-}
-
-// RunSchedule implements rpc.ScheduleService. The job's scheduled time is the current time.
-func (s *ScheduleService) RunSchedule(
-	ctx context.Context, call rpc.CallInfo, ref api.ScheduleRef,
-) (api.RunResponse, error) {
-	var sizing string
-	var refusal error
-	res, err := s.commitOn(ctx, call, ref, func(j *model.NamedJob) (*replogv1.Command, error) {
-		run := &replogv1.RunSchedule{}
-		cmd := &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}
-		if j == nil {
-			return cmd, nil
-		}
-		run.Key, run.SubmitIndex = codec.JobKeyToProto(j.Key), j.Schedule.SubmitIndex
-		// The job may be large and somebody else's, so it is prepared only if the FSM misses nothing else.
-		stamp(cmd, call)
-		if s.Committer.Node.DryRun(cmd).Rejection != model.RejectTransition {
-			return cmd, nil
-		}
-		table, err := recurring.NewTimetable(j)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
-		}
-		sizing, refusal = table.PrepareRun(ctx, s.Prepare, run, s.Views.Wall().UnixMilli())
-		return cmd, nil
-	})
-	if refusal != nil && command.IsRejected(err, model.RejectInvalid) {
-		err = refusal
-	}
-	if err != nil {
-		return api.RunResponse{}, err
-	}
-	warning := secretsWarning(s.Views.View(), res.Job)
-	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing, Warning: warning}, nil
 }
 
 // Schedules implements rpc.ScheduleService.

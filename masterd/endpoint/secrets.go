@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/security/secretkeys"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // SecretService encrypts users' secrets, and decrypts them for workers. See ADR 0034.
@@ -219,7 +220,7 @@ func (s *SecretService) ProcessSecrets(
 			model.ErrUnauthenticated, ref)
 	}
 	j, _ := v.Job(ref.Job) // launchingWorker has found its process
-	targets, required := maps.Clone(j.Spec.Secrets), j.Spec.RequiredSecrets()
+	targets, required := sparkconf.SecretsOfProcess(j.Spec.Kind, j.Spec.Secrets), j.Spec.RequiredSecrets()
 	if s.Secured && !j.Verified {
 		if len(required) > 0 {
 			return nil, errUnverifiedOwner

@@ -7,8 +7,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/security/secretkeys"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/support/teststate"
 )
 
@@ -69,6 +72,27 @@ func TestProcessSecrets_OmitsOptionalOnesThatTheOwnerLacks(t *testing.T) {
 		values, err := s.ProcessSecrets(teststate.AsWorker(t, teststate.Worker), state.Place(state.Submit(spec)), teststate.ProcessSecret)
 		if err != nil || len(values) != want {
 			t.Errorf("unverified %t: got %d values, %v; want %d", unverified, len(values), err, want)
+		}
+	}
+}
+
+func TestProcessSecrets_GivesAKeytabOnlyToADriver(t *testing.T) {
+	state := teststate.New(t)
+	s, _ := placeWithSecret(t, state)
+	spec := teststate.DriverSpec()
+	spec.SparkSubmit, spec.Secrets = true, map[string]string{sparkconf.Keytab: "db"}
+	driver := state.Place(state.Submit(spec))
+	app := model.JobSpec{
+		Name: "app", User: spec.User, Kind: model.KindSpark, Executors: 1, Profile: spec.Profile,
+		Driver: driver.Job, Attempt: 1, DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "1"},
+	}
+	app.Secrets = spec.Secrets
+	register := &replogv1.SubmitJob{Spec: codec.SpecToProto(app), Token: "session"}
+	executor := state.Place(state.Commit(&replogv1.Command{Kind: &replogv1.Command_SubmitJob{SubmitJob: register}}).Job)
+	for want, ref := range []model.ExecutorRef{executor, driver} {
+		values, err := s.ProcessSecrets(teststate.AsWorker(t, teststate.Worker), ref, teststate.ProcessSecret)
+		if err != nil || len(values) != want {
+			t.Errorf("%s: got %d values, %v; want %d", ref, len(values), err, want)
 		}
 	}
 }

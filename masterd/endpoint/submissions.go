@@ -20,24 +20,35 @@ type SubmissionService struct {
 	Views       *Views
 	Committer   *Committer
 	Resubmitter Resubmitter
+	Schedules   rpc.ScheduleService
 }
 
 var _ rpc.SubmissionService = (*SubmissionService)(nil)
 
-// Rerun starts a terminated job again. It resolves id like findRunToRepeat.
-func (s *SubmissionService) Rerun(ctx context.Context, call rpc.CallInfo, id model.JobID) (api.RunResponse, error) {
+// Rerun starts a terminated job again. It resolves the ID like findRunToRepeat.
+func (s *SubmissionService) Rerun(
+	ctx context.Context, call rpc.CallInfo, req api.RerunRequest,
+) (api.RunResponse, error) {
 	if !s.Committer.Leader.Leading() { // a new leader may not have applied the job's end yet
 		return api.RunResponse{}, s.Committer.Leader.NotLeader()
 	}
-	rerun := &replogv1.Rerun{Token: command.NewSecret()}
+	rerun := &replogv1.Rerun{Token: command.NewSecret(), Only: req.Only}
 	cmd := &replogv1.Command{Kind: &replogv1.Command_Rerun{Rerun: rerun}}
 	stamp(cmd, call)
 	var sizing string
 	// A retry needs only its request ID. It would fail the checks, because the first try has started a run.
 	if v := s.Committer.View(); !v.Applied(cmd) {
-		j, err := findRunToRepeat(v, readerOf(ctx), string(id))
+		j, err := findRunToRepeat(v, readerOf(ctx), string(req.ID))
 		if err != nil {
 			return api.RunResponse{}, err
+		}
+		run, granted, err := rerunAsSchedule(v, readerOf(ctx), j)
+		if err != nil {
+			return api.RunResponse{}, err
+		}
+		if granted {
+			run.Only = req.Only
+			return s.Schedules.RunSchedule(ctx, call, run)
 		}
 		key, submission, err := v.CheckRerun(cmd, j.ID)
 		if err != nil {

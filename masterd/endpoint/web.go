@@ -36,7 +36,7 @@ var _ web.Source = (*WebSource)(nil)
 
 // Snapshot describes the cluster at one index, as an operator sees it.
 func (s *WebSource) Snapshot() (web.Snapshot, error) {
-	v, statsVersion := s.View(), s.Views.Stats.Sums().Version
+	v := s.View()
 	who := api.Reader{Role: model.RoleOperator}
 	cluster, err := s.Views.clusterViewAt(v)
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 	}
 	cluster.EndedJobs = len(ended)
 	snap := web.Snapshot{
-		Cluster: cluster, Ended: ended, Taken: s.Wall(), StatsVersion: statsVersion,
+		Cluster: cluster, Ended: ended, Taken: s.Wall(),
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
 		ExecutorResources: make(map[model.JobID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
 		KillGraceMs: v.Settings().KillGraceMs,
@@ -292,7 +292,7 @@ func (s *WebSource) Why(who api.Reader, id string) (api.Why, error) {
 // Explainer explains jobs at one index.
 func (s *WebSource) Explainer(who api.Reader) func(model.JobID) api.Why {
 	v := s.View()
-	x := s.Views.explainer(v, who)
+	x := s.Views.explainer(v, who, true)
 	return func(id model.JobID) api.Why {
 		j, err := jobOf(v, id)
 		if err != nil {

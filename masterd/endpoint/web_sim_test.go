@@ -274,6 +274,10 @@ func TestHTTP_AnyIDOrNameInEveryURL(t *testing.T) {
 						wantText(path, `"/opt/running"`)
 					case strings.HasPrefix(route, "/v1/"):
 						wantText(path, `"id": "`+driver)
+					case strings.HasSuffix(route, "/slow"):
+						if code, body := get(t, c, base+path); code != http.StatusOK || strings.TrimSpace(string(body)) != "[]" {
+							t.Errorf("%s: got %d %.300s, want no notes", path, code, body)
+						}
 					case !strings.HasPrefix(route, "/proxy/"):
 						wantText(path, "<h1>running")
 					case id != app:

@@ -47,10 +47,10 @@ func (k WebActions) KillJob(r *http.Request, token string, id model.JobID) error
 }
 
 // Rerun starts a terminated job again.
-func (k WebActions) Rerun(r *http.Request, token, requestID, job string) (id model.JobID, err error) {
+func (k WebActions) Rerun(r *http.Request, token, requestID string, req api.RerunRequest) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.Rerun(ctx, call, model.JobID(job))
+		resp, err := master.Rerun(ctx, call, req)
 		id = resp.ID
 		return err
 	})
@@ -69,13 +69,13 @@ func (k WebActions) SetSchedule(
 	return resp, err
 }
 
-// RunSchedule starts the job of a schedule now.
+// RunSchedule starts the job of a schedule, or a backfill.
 func (k WebActions) RunSchedule(
-	r *http.Request, token, requestID string, ref api.ScheduleRef,
+	r *http.Request, token, requestID string, req api.RunScheduleRequest,
 ) (id model.JobID, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.RunSchedule(ctx, call, ref)
+		resp, err := master.RunSchedule(ctx, call, req)
 		id = resp.ID
 		return err
 	})

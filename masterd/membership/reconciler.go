@@ -33,6 +33,8 @@ type Reconciler struct {
 	TimeZone  string                               // setting of a new cluster; may be empty
 	Log       hclog.Logger
 
+	SparkDefaults map[string]string // of a new cluster
+
 	// admission keeps new masters out while the feature level is being raised. It guards refused.
 	admission sync.Mutex
 	refused   []model.MasterID // masters whose refusal has been logged
@@ -46,7 +48,7 @@ func (rc *Reconciler) RegisterLeader(ctx context.Context) error {
 			cluster = NewCluster()
 		}
 		settings := model.DefaultSettings()
-		settings.Policy = rc.Policy
+		settings.Policy, settings.SparkDefaults = rc.Policy, rc.SparkDefaults
 		if err := command.Commit(ctx, rc.Node, command.InitCluster(cluster, settings)); err != nil {
 			return fmt.Errorf("initialize cluster: %w", err)
 		}

@@ -45,7 +45,7 @@ func (r *Removal) Redirect(next http.Handler, https bool, healthPaths []string) 
 		}
 		err := r.Err()
 		if err == nil {
-			ctx, cancel := r.untilRemoved(req.Context()) // an event stream would show a frozen state
+			ctx, cancel := r.untilRemoved(req.Context()) // a followed log would wait on a frozen state
 			defer cancel()
 			next.ServeHTTP(w, req.WithContext(ctx))
 			return

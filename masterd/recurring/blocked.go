@@ -75,7 +75,7 @@ func (l *loop) checkBlocked(ctx context.Context, known map[model.JobKey]blockage
 			b.since = now
 		}
 		next[j.Key] = b
-		dueIn := time.UnixMilli(j.Schedule.NextDueWall).Sub(wall)
+		dueIn := time.UnixMilli(view.FirstStep(j).Schedule.NextDueWall).Sub(wall)
 		if len(problems) > 0 && len(cmds) < maxChecks && b.needsWarning(now, dueIn) {
 			cmds = append(cmds, reportBlocked(j, strings.Join(problems, "; ")))
 			keys = append(keys, j.Key)

@@ -10,7 +10,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// message is the JSON that a webhook gets; see docs/reference/notifications.md. Slack and Mattermost show Text and
+// message is the JSON that a webhook gets; see docs/users/notifications.md. Slack and Mattermost show Text and
 // ignore the rest, so no field may have a name that they interpret, such as type, channel or username.
 type message struct {
 	Text    string `json:"text"`

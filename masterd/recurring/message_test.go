@@ -12,7 +12,7 @@ import (
 )
 
 func TestMessage_IsAsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/notifications.md")
+	page, err := os.ReadFile("../../docs/users/notifications.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,10 +55,12 @@ func unfinishedRuns(v *fsm.View) map[model.JobID]bool {
 	return runs
 }
 
-// progress is what the loop remembers of a schedule, for as long as its version and its next due time stay the same.
+// progress is what the loop remembers of a schedule, for as long as its version and its next run stay the same.
 type progress struct {
 	submitIndex uint64
 	nextDueWall int64
+	// waiting is the run to start, unless it is zero. An attempt then leaves nextDueWall alone.
+	waiting fsm.WaitingRun
 	// While busy is set, the remaining fields belong to the attempt's goroutine.
 	busy         atomic.Bool
 	firstAttempt time.Time
@@ -67,21 +69,28 @@ type progress struct {
 	alarmed bool
 }
 
-// scanSchedules starts an attempt for each schedule that is due, or needs an alarm because it is ahead of the clock.
+// scanSchedules starts an attempt for each schedule that is due, can start a waiting run, or needs an alarm
+// because it is ahead of the clock.
 func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 	now, scheduled := s.now.UnixMilli(), 0
 	var firstAttempts, retries int
 	for j := range s.view.Schedules {
 		scheduled++
-		p := l.progressOf(j)
-		if j.Schedule.Paused || p.busy.Load() {
+		var waiting fsm.WaitingRun
+		var starts bool
+		if j.Schedule.Paused || j.Schedule.NextDueWall > now { // a due time goes first
+			waiting, starts = s.startable(j)
+		}
+		p := l.progressOf(j, waiting)
+		idle := j.Schedule.Paused && !starts
+		if idle || p.busy.Load() {
 			continue
 		}
 		ahead := AheadOfClock(j.Schedule, now)
 		if !ahead {
 			p.alarmed = false
 		}
-		if p.nextDueWall > now {
+		if p.nextDueWall > now && !starts {
 			s.wakeIn(time.UnixMilli(p.nextDueWall).Sub(s.now))
 			if !ahead || p.alarmed {
 				p.firstAttempt, p.retryAt = time.Time{}, time.Time{} // an alarm must not use up the retryTimeout
@@ -105,10 +114,10 @@ func (l *loop) scanSchedules(ctx context.Context, s *scan) {
 	}
 }
 
-func (l *loop) progressOf(j *model.NamedJob) *progress {
-	p := l.starter.progress[j.Key]
-	if p == nil || p.submitIndex != j.Schedule.SubmitIndex || p.nextDueWall != j.Schedule.NextDueWall {
-		p = &progress{submitIndex: j.Schedule.SubmitIndex, nextDueWall: j.Schedule.NextDueWall}
+func (l *loop) progressOf(j *model.NamedJob, waiting fsm.WaitingRun) *progress {
+	p, s := l.starter.progress[j.Key], j.Schedule
+	if p == nil || p.submitIndex != s.SubmitIndex || p.nextDueWall != s.NextDueWall || p.waiting != waiting {
+		p = &progress{submitIndex: s.SubmitIndex, nextDueWall: s.NextDueWall, waiting: waiting}
 		l.starter.progress[j.Key] = p
 	}
 	return p
@@ -136,6 +145,9 @@ func (l *loop) startAttempt(ctx context.Context, j *model.NamedJob, p *progress)
 
 // attempt proposes the next advance of a schedule that is due, and raises the alarm of one that is ahead of the clock.
 func (l *loop) attempt(ctx context.Context, j *model.NamedJob, p *progress) error {
+	if p.waiting != (fsm.WaitingRun{}) {
+		return l.attemptWaiting(ctx, j, p)
+	}
 	waited := time.Since(p.firstAttempt)
 	table, err := NewTimetable(j)
 	if err != nil {
@@ -150,7 +162,7 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, p *progress) erro
 	if run.GetDueWall() == 0 {
 		return l.propose(ctx, run)
 	}
-	// The FSM skips the due time if the previous run is still active. Then there is no job to prepare.
+	// The FSM skips or queues the due time if the previous run is still active. Then there is no job to prepare.
 	if previous := l.View().UnfinishedJobs(j.Key); len(previous) > 0 {
 		lastChance := table.Next(now)-now <= 2*retryInterval.Milliseconds()
 		if !lastChance && l.mayHaveExited(previous) {
@@ -158,7 +170,7 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, p *progress) erro
 		}
 		return l.propose(ctx, run)
 	}
-	_, err = table.PrepareRun(ctx, l.Prepare, run, run.GetDueWall())
+	_, err = table.PrepareRun(ctx, l.Prepare, run, table.At(run.GetDueWall()))
 	if err != nil && waited < retryTimeout && l.isTransient(err) {
 		return err
 	}
@@ -208,16 +220,16 @@ func (l *loop) isTransient(err error) bool {
 	return !errors.Is(err, model.ErrInvalid) && !errors.Is(err, model.ErrTooLarge)
 }
 
-// PrepareRun puts the schedule's job for a time into run. If that fails, it puts the error there as the refusal, and
-// also returns it. It blocks for at most command.Timeout.
+// PrepareRun puts the schedule's job for a time and its zone into run. If that fails, it puts the error there as
+// the refusal, and also returns it. It blocks for at most command.Timeout.
 func (t Timetable) PrepareRun(
-	ctx context.Context, prepare Preparer, run *replogv1.RunSchedule, wall int64,
+	ctx context.Context, prepare Preparer, run *replogv1.RunSchedule, at time.Time,
 ) (sizing string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	s, err := codec.DecodeSubmission(t.schedule.Submission)
 	if err == nil {
-		s.ScheduledTime, s.TimeZone = t.Format(wall), t.schedule.TimeZone
+		s.ScheduledTime, s.TimeZone = at.Format(time.RFC3339), at.Location().String()
 		sizing, err = prepare(ctx, t.job.Key, &s)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

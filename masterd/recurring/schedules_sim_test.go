@@ -127,7 +127,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 			if got := list.Schedules[0].Problems; strings.Contains(strings.Join(got, ""), `"etl.py"`) != want {
 				c.Fatalf("got the problems %q, want a missing file: %t", got, want)
 			}
-			run, err := cl.RunSchedule(ctx, ref)
+			run, err := cl.RunSchedule(ctx, api.RunScheduleRequest{Schedule: ref})
 			if errors.Is(err, model.ErrNotFound) != want {
 				c.Fatalf("run: got %v, want a missing file: %t", err, want)
 			}
@@ -141,7 +141,7 @@ func TestSimSchedule_KeepsItsUploadsAndSaysWhatARestoreLacks(t *testing.T) {
 		submit(false)
 		time.Sleep(time.Minute)
 		wantProblem(false)
-		_, err = c.ClientAs("bob", "client").RunSchedule(ctx, ref)
+		_, err = c.ClientAs("bob", "client").RunSchedule(ctx, api.RunScheduleRequest{Schedule: ref})
 		if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), `that of "ann"`) {
 			c.Fatalf("another user: got %v, want an error that names ann", err)
 		}

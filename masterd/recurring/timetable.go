@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// never is the next due time of a schedule that has none: the last ms of the year 9999.
-	never = 253402300799999
 	// maxSkewMs is how far Schedule.LastDueWall may lie in the future without an alarm. Clocks always differ a little.
 	maxSkewMs = 60_000
+	// maxZoneChangeMs bounds how far an update of tzdata moves a due time.
+	maxZoneChangeMs = 3 * 3_600_000
 )
 
 // Timetable computes what becomes of a schedule's due times. It reads no clock, and changes nothing: its results are
@@ -40,17 +40,21 @@ func NewTimetable(j *model.NamedJob) (Timetable, error) {
 }
 
 // Format renders a time in RFC 3339 with the offset of the schedule's time zone.
-func (t Timetable) Format(wall int64) string {
-	return time.UnixMilli(wall).In(t.cron.Zone()).Format(time.RFC3339)
-}
+func (t Timetable) Format(wall int64) string { return t.At(wall).Format(time.RFC3339) }
+
+// At returns a time in the schedule's time zone.
+func (t Timetable) At(wall int64) time.Time { return time.UnixMilli(wall).In(t.cron.Zone()) }
 
 // Next returns the first due time that is later than both after and Schedule.LastDueWall.
-func (t Timetable) Next(after int64) int64 {
-	due := t.cron.Next(time.UnixMilli(max(after, t.schedule.LastDueWall)))
+func (t Timetable) Next(after int64) int64 { return t.following(max(after, t.schedule.LastDueWall)) }
+
+// following returns the due time after wall, whether or not the schedule has handled it.
+func (t Timetable) following(wall int64) int64 {
+	due := t.cron.Next(time.UnixMilli(wall))
 	if due.IsZero() {
-		return never
+		return model.NeverWall
 	}
-	return min(due.UnixMilli(), never)
+	return min(due.UnixMilli(), model.NeverWall)
 }
 
 // passReason says why the leader passes due times without trying to run them.
@@ -65,7 +69,7 @@ func superseded() passReason {
 }
 
 func restored() passReason {
-	return passReason{model.RunMissed, "RESTORE", "may have run before the restore or the recovery of the cluster"}
+	return passReason{model.RunMissed, model.CauseRestore, model.TextRestore}
 }
 
 // passUntil returns the advance past the pending due times up to last. After a restore, some may lie between last and
@@ -90,15 +94,28 @@ func (t Timetable) due(now int64) (advance *replogv1.Advance, due int64) {
 	}
 	advance = t.passUntil(now, superseded())
 	due = advance.GetPassed().GetDue().GetLastWall()
-	if due != 0 { // nothing is due if this master has other time zone data
+	switch {
+	case due != 0:
 		advance.Passed = t.passUntil(due-1, superseded()).GetPassed()
+	case t.movedEarlier():
+		due = t.schedule.NextDueWall
 	}
 	return advance, due
 }
 
+// movedEarlier reports whether this master's time zone data put the pending run shortly before Schedule.NextDueWall,
+// which was computed from other data. That happens if an update of tzdata brings a new change of the clocks. The run
+// then starts at the stored time, because it would otherwise be lost. A run that has moved later is still to come.
+func (t Timetable) movedEarlier() bool {
+	stored := t.schedule.NextDueWall
+	return t.Next(stored-maxZoneChangeMs-1) < stored
+}
+
 // AheadOfClock reports whether a schedule has handled a time that is still to come. Either the clock that shows now is
 // behind, or a leader's clock was ahead. Only a person can tell which.
-func AheadOfClock(s *model.Schedule, now int64) bool { return handledUntil(s) > now+maxSkewMs }
+func AheadOfClock(s *model.Schedule, now int64) bool {
+	return s.After == "" && handledUntil(s) > now+maxSkewMs
+}
 
 // handledUntil includes the times that a restore has ruled out, and that the leader has yet to record.
 func handledUntil(s *model.Schedule) int64 { return max(s.LastDueWall, s.RestoredWall) }
@@ -106,11 +123,15 @@ func handledUntil(s *model.Schedule) int64 { return max(s.LastDueWall, s.Restore
 // ClockProblem returns the alarm for a schedule that is AheadOfClock, with its remedy.
 func (t Timetable) ClockProblem() string {
 	key, mark := t.job.Key, handledUntil(t.schedule)
+	later := ""
+	if len(t.schedule.Successors) > 0 {
+		later = "; delete its later steps first, and submit them again afterwards"
+	}
 	return fmt.Sprintf("%s: it has handled all times up to %s, so nothing runs before %s; "+
 		"correct the masters' clocks; if they are right now, delete the schedule and submit it again: "+
-		"run `hearth schedule delete %s --user %s`, and then repeat the owner's command with --schedule",
+		"run `hearth schedule delete %s --user %s`, and then repeat the owner's command with --schedule%s",
 		api.ScheduleAheadOfClock, t.Format(mark), t.Format(t.Next(mark)),
-		safetext.ShellWord(key.Name, "NAME"), safetext.ShellWord(key.Owner, "USER"))
+		safetext.ShellWord(key.Name, "NAME"), safetext.ShellWord(key.Owner, "USER"), later)
 }
 
 // Resume returns the advance of a paused schedule past the due times up to now.
@@ -137,22 +158,35 @@ func Submit(j *model.NamedJob, expr, zone string, now int64) (*replogv1.Advance,
 		s = j.Schedule
 	}
 	advance := &replogv1.Advance{FromWall: s.NextDueWall, NextDueWall: s.NextDueWall}
-	if s.Cron == expr && s.TimeZone == zone {
+	if s.Cron == expr && s.TimeZone == zone && s.After == "" {
 		return advance, nil
 	}
 	advance.NextDueWall, advance.ChangedWall = Timetable{schedule: s, cron: parsed}.Next(now), now
-	if j == nil || s.NextDueWall > now {
-		return advance, nil
+	advance.Passed = passPending(j, now)
+	return advance, nil
+}
+
+// SubmitStep is Submit for a schedule that gets a predecessor, and so has no due times of its own.
+func SubmitStep(j *model.NamedJob, now int64) *replogv1.Advance {
+	advance := &replogv1.Advance{NextDueWall: model.NeverWall, Passed: passPending(j, now)}
+	if j != nil {
+		advance.FromWall = j.Schedule.NextDueWall
+	}
+	return advance
+}
+
+// passPending returns the entry for the pending due times of a schedule that gets other times, or nil. j may be nil.
+func passPending(j *model.NamedJob, now int64) *replogv1.Run {
+	if j == nil || j.Schedule.NextDueWall > now {
+		return nil
 	}
 	old, err := NewTimetable(j)
 	if err != nil {
-		return advance, nil //nolint:nilerr // the old times are unknown, and the update repairs that
+		return nil // the old times are unknown, and the update repairs that
 	}
-	if s.Paused {
-		advance.Passed = old.Resume(now).GetPassed()
-	} else {
-		changed := passReason{model.RunMissed, "UPDATE", "the schedule got other times before the job could start"}
-		advance.Passed = old.passUntil(now, changed).GetPassed()
+	if j.Schedule.Paused {
+		return old.Resume(now).GetPassed()
 	}
-	return advance, nil
+	changed := passReason{model.RunMissed, "UPDATE", "the schedule got other times before the job could start"}
+	return old.passUntil(now, changed).GetPassed()
 }

@@ -185,7 +185,7 @@ func (y *year) observeCommand(before, after *fsm.View, cmd *replogv1.Command, re
 
 func (y *year) skew(ms, forMs int64) {
 	y.skewMs.Store(ms)
-	y.skewUntil, y.saneSince = y.now()+forMs, never
+	y.skewUntil, y.saneSince = y.now()+forMs, model.NeverWall
 }
 
 // fault may inject one fault, shortly before a due time.

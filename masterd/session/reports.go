@@ -170,3 +170,12 @@ func (s *workerSession) acknowledge(ctx context.Context, batch []wire.WorkerRepo
 	}
 	return nil
 }
+
+// launchesNothing reports whether the worker responded to a launch with LOST, meaning that it
+// cannot start processes now.
+func launchesNothing(v *fsm.View, r wire.WorkerReport) bool {
+	return slices.ContainsFunc(r.Executors, func(x model.ExecutorReport) bool {
+		e, ok := v.Executor(x.Ref)
+		return ok && x.State == model.ExecutorLost && e.State == model.ExecutorPlaced
+	})
+}

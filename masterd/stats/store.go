@@ -143,11 +143,6 @@ func (s *Store) update(ctx context.Context) {
 	if time.Since(s.leaderSince) >= maxAge(interval) { // workers need time to reach a new leader
 		sums.overdue = sums.overdueWorkers(v)
 	}
-	previous := s.sums.Load()
-	sums.Version = previous.Version
-	if len(sums.samples)+len(previous.samples) > 0 {
-		sums.Version++
-	}
 	s.sums.Store(sums)
 	if s.upToDate.Load() {
 		s.recordJobs(v, jobs, now, wallMs)

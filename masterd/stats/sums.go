@@ -30,9 +30,6 @@ const (
 
 // Sums is what processes used in one interval. It is immutable, and its methods take constant time.
 type Sums struct {
-	// Version changes whenever the samples may have.
-	Version uint64
-
 	tick     int64
 	interval time.Duration // between two samples that a busy worker sends
 	silence  string        // why a worker has no fresh sample

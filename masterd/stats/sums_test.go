@@ -101,12 +101,10 @@ func TestSums_ExplainWhatIsMissing(t *testing.T) {
 		equal(t, "all silent", after(21*time.Second, nil), api.UsedView{Note: noteSilent})
 		points := s.JobSeries(app)
 		equal(t, "last point", points[len(points)-1].Cores, api.Gauge{Allocated: 2, Used: none, Peak: none})
-		version := s.Sums().Version
 		w.setLeader("m2")
 		equal(t, "cut off", after(5*time.Second, nil), api.UsedView{Note: noteCutOff})
 		w.setLeader("")
 		equal(t, "no leader", after(5*time.Second, nil), api.UsedView{Note: noteNoLeader})
-		equal(t, "version without samples", s.Sums().Version, version)
 	})
 }
 

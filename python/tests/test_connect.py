@@ -1,11 +1,10 @@
 import os
-import shutil
+import signal
 import sys
-import zipfile
 import zlib
 from functools import partial
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -54,27 +53,31 @@ def write(directory, text, *names):
         (directory / name).write_text(text)
 
 
-def pack(directory, left_out=""):
+@pytest.fixture
+def shop(cluster, tmp_path):
+    return tmp_path / "shop"
+
+
+def pack(directory, *flags):
+    """The command packs the project before the cluster rejects the server."""
     archive = directory.with_suffix(".zip")
-    with zipfile.ZipFile(shutil.make_archive(directory, "zip", directory), "a") as packed:
-        packed.writestr(".hearth/left-out", left_out)
+    with pytest.raises(hearth_spark.HearthError, match="no worker has Spark"):
+        _cli.call("spark connect start", *_cli.flags(project=directory, project_archive=archive), *flags)
     return archive
 
 
-def test_each_change_that_a_query_could_see_needs_a_new_session(tmp_path):
-    shop = tmp_path / "shop"
+def test_each_change_that_a_query_could_see_needs_a_new_session(shop):
     write(shop, "1", "a.py", "gone.py", "access.log")
     first = Project(shop, pack(shop))
     write(shop, "1", "a.py")
     assert first.differences(Project(shop, pack(shop))) == []
     (shop / "gone.py").unlink()
-    write(shop, "2", "access.log", "new.png")
-    second = Project(shop, pack(shop, "large.csv"))
+    write(shop, "2", "access.log", "new.png", "large.csv")
+    second = Project(shop, pack(shop, "--exclude=large.csv"))
     assert first.differences(second) == ["access.log", "gone.py", "new.png"]
 
 
-def test_a_query_learns_of_edits_and_of_new_files_beside_its_input(tmp_path):
-    shop = tmp_path / "shop"
+def test_a_query_learns_of_edits_and_of_new_files_beside_its_input(shop):
     write(shop, "1", "early.py", "gone.py", "saved.py", "data/jan.csv", "days/d=1/a.csv")
     archive = pack(shop)
     write(shop, "2", "early.py")
@@ -85,14 +88,24 @@ def test_a_query_learns_of_edits_and_of_new_files_beside_its_input(tmp_path):
     write(shop, "2", "data/feb.csv", "days/d=2/a.csv", "plot.png", "__pycache__/early.pyc", "report.ipynb")
     changes = project.changes()
     assert " ".join(sorted(changes)) == "data/feb.csv days/d=2/ days/d=2/a.csv early.py gone.py plot.png saved.py"
-    assert project.describe_changes(changes)["saved.py"] == f"1 0 {zlib.crc32(b'1')}"
+    assert changes["saved.py"] == f"1 0 {zlib.crc32(b'1')}"
     assert project.edits(changes) == {"data/feb.csv": True, "days/d=2/a.csv": True, "early.py": True, "gone.py": False}
+    assert project.changes() == changes
     project.accept(changes)
     assert project.changes() == {}
 
 
-def test_the_running_script_and_a_file_of_cells_are_no_modules(monkeypatch, tmp_path):
-    shop = tmp_path / "shop"
+def test_old_files_that_are_moved_in_while_the_server_starts_are_edits(shop):
+    write(shop, "1", "data/jan.csv")
+    archive = pack(shop)
+    for name in "data/jan.csv", "data/feb.csv":
+        write(shop, "2", name)
+        os.utime(shop / name, ns=(0, 1))  # as mv and cp -p leave it
+    project = Project(shop, archive)
+    assert project.edits(project.changes()) == {"data/jan.csv": True, "data/feb.csv": True}
+
+
+def test_the_running_script_and_a_file_of_cells_are_no_modules(monkeypatch, shop):
     write(shop, "1", "rules.py", "gone.py", "run.py", "in.csv")
     write(shop, "# %%\n1", "cells.py")
     project = Project(shop, pack(shop))
@@ -103,27 +116,78 @@ def test_the_running_script_and_a_file_of_cells_are_no_modules(monkeypatch, tmp_
     assert list(filter(project.is_module, names)) == ["rules.py", "gone.py"]
 
 
-def test_files_that_were_left_out_are_watched_but_virtual_environments_are_not(tmp_path):
-    shop = tmp_path / "shop"
-    write(shop, "1", "a.py")
-    archive = pack(shop, "data/\ndata/old.csv\nhuge/**")
-    write(shop, "1", "data/old.csv", "huge/a", "venv/lib/a.py")
-    os.utime(shop / "venv", ns=(0, 0))
-    project = Project(shop, archive)
-    assert sorted(project.describe()) == ["a.py", "data/", "data/old.csv", "huge/", "huge/**"]
-    write(shop, "22", "data/old.csv", "data/new.csv", "huge/b", "venv/lib/b.py")
+def test_files_that_were_left_out_are_watched_but_virtual_environments_are_not(shop):
+    write(shop, "1", "a.py", "data/old.csv", "secrets/a", "venv/pyvenv.cfg", "venv/lib/a.py")
+    project = Project(shop, pack(shop, "--exclude=data"))
+    own = sorted(name for name in project.describe() if not name.startswith(".hearth/"))
+    assert own == ["a.py", "data/", "data/old.csv", "secrets/", "secrets/**"]
+    write(shop, "22", "data/old.csv", "data/new.csv", "secrets/b", "venv/lib/b.py")
     assert sorted(project.changes()) == ["data/new.csv", "data/old.csv"]
 
 
-def test_a_new_directory_with_too_many_files_is_not_listed(monkeypatch, tmp_path):
-    monkeypatch.setattr("hearth_spark._project.MAX_NEW_ENTRIES", 3)
-    shop = tmp_path / "shop"
+def test_a_new_directory_with_too_many_files_is_not_listed(shop):
     write(shop, "1", "a.py")
     project = Project(shop, pack(shop))
-    write(shop, "1", *(f"many/{i}" for i in range(4)))
+    write(shop, "", *(f"many/{i}" for i in range(5_001)))
     assert sorted(project.changes()) == ["many/", "many/**"]
     project.accept(project.changes())
     assert project.changes() == {}
+
+
+def scanning(shop):
+    """Returns a project that has accepted one change, and its scanner's process."""
+    write(shop, "1", "a.py")
+    project = Project(shop, pack(shop))
+    write(shop, "1", "accepted.py")
+    project.accept(project.changes())
+    assert project.changes() == {}
+    return project, project._scanner._process
+
+
+def test_a_killed_scanner_is_replaced(shop):
+    project, process = scanning(shop)
+    process.terminate()
+    process.wait()
+    write(shop, "1", "new.py")
+    assert list(project.changes()) == ["new.py"]
+
+
+def test_a_removed_binary_is_named(shop):
+    project, process = scanning(shop)
+    process.terminate()
+    process.wait()
+    removed = patch("hearth_spark._cli.binary", return_value="/nonexistent/hearth")
+    with removed, pytest.raises(hearth_spark.HearthError, match="/nonexistent/hearth is gone: install"):
+        project.changes()
+
+
+def test_a_scan_after_ctrl_c_gets_no_outdated_response(shop):
+    project, process = scanning(shop)
+    with patch.object(process.stdout, "readline", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+        project.changes()
+    assert process.returncode == -signal.SIGKILL
+    write(shop, "1", "new.py")
+    assert list(project.changes()) == ["new.py"]
+
+
+def test_a_fork_does_not_disturb_the_scans_of_its_parent(shop):
+    project, process = scanning(shop)
+    write(shop, "1", "new.py")
+    if (child := os.fork()) == 0:
+        try:
+            project.accept(project.changes())
+            os._exit(len(project.changes()))
+        finally:
+            os._exit(1)
+    assert os.waitpid(child, 0) == (child, 0)
+    assert list(project.changes()) == ["new.py"]
+    assert process.poll() is None
+
+
+def test_the_scanner_ends_with_its_project(shop):
+    project, process = scanning(shop)
+    del project
+    assert process.returncode == -signal.SIGKILL
 
 
 def test_download_needs_a_session():

@@ -135,6 +135,8 @@ def test_giving_up_leaves_the_job_and_no_child(shell_job, children):
     assert "started" in job.logs(follow=True)
     with pytest.raises(TimeoutError, match=job.id):
         job.wait(timeout=1)
+    with pytest.raises(TimeoutError):
+        job.wait(timeout="1 sec")
     with pytest.raises(KeyboardInterrupt), _cli.started("wait", [job.id], subprocess.PIPE, subprocess.PIPE):
         raise KeyboardInterrupt
     assert all(child.returncode is not None for child in children)

@@ -324,8 +324,7 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 	c.driver, c.unverifiedOwner = ref.Job, !verified
 	if !r.Drivers {
 		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): "+
-			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)",
-			model.ErrRejected, method, c.Credential, owner)
+			model.DriverTokenFix, model.ErrRejected, method, c.Credential, owner)
 	}
 	return c, nil
 }

@@ -142,6 +142,8 @@ type Converters interface {
 	SchedulesRequestToProto(api.SchedulesRequest) *pb.SchedulesRequest
 	// goverter:map . Page
 	SchedulesRequestFromProto(*pb.SchedulesRequest) api.SchedulesRequest
+	RunScheduleRequestToProto(api.RunScheduleRequest) *pb.RunScheduleRequest
+	RunScheduleRequestFromProto(*pb.RunScheduleRequest) api.RunScheduleRequest
 	ScheduleRefToProto(api.ScheduleRef) *pb.ScheduleRef
 	ScheduleRefFromProto(*pb.ScheduleRef) api.ScheduleRef
 	SchedulesViewToProto(api.SchedulesView) *pb.SchedulesView

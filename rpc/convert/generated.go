@@ -1540,6 +1540,7 @@ func LogRequestFromProto(source *v1.LogRequest) api.LogRequest {
 		apiLogRequest.Follow = (*source).Follow
 		apiLogRequest.Path = decodeBytes((*source).Path)
 		apiLogRequest.Version = (*source).Version
+		apiLogRequest.NextFiles = decodeBytes((*source).NextFiles)
 	}
 	return apiLogRequest
 }
@@ -1552,6 +1553,7 @@ func LogRequestToProto(source api.LogRequest) *v1.LogRequest {
 	clusterv1LogRequest.Follow = source.Follow
 	clusterv1LogRequest.Path = encodeBytes(source.Path)
 	clusterv1LogRequest.Version = source.Version
+	clusterv1LogRequest.NextFiles = encodeBytes(source.NextFiles)
 	return &clusterv1LogRequest
 }
 
@@ -1886,6 +1888,28 @@ func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
 	return &clusterv1RunResponse
 }
 
+func RunScheduleRequestFromProto(source *v1.RunScheduleRequest) api.RunScheduleRequest {
+	var apiRunScheduleRequest api.RunScheduleRequest
+	if source != nil {
+		apiRunScheduleRequest.Schedule = ScheduleRefFromProto((*source).Schedule)
+		apiRunScheduleRequest.For = (*source).For
+		apiRunScheduleRequest.From = (*source).From
+		apiRunScheduleRequest.To = (*source).To
+		apiRunScheduleRequest.Only = (*source).Only
+	}
+	return apiRunScheduleRequest
+}
+
+func RunScheduleRequestToProto(source api.RunScheduleRequest) *v1.RunScheduleRequest {
+	var clusterv1RunScheduleRequest v1.RunScheduleRequest
+	clusterv1RunScheduleRequest.Schedule = ScheduleRefToProto(source.Schedule)
+	clusterv1RunScheduleRequest.For = source.For
+	clusterv1RunScheduleRequest.From = source.From
+	clusterv1RunScheduleRequest.To = source.To
+	clusterv1RunScheduleRequest.Only = source.Only
+	return &clusterv1RunScheduleRequest
+}
+
 func ScheduleRefFromProto(source *v1.ScheduleRef) api.ScheduleRef {
 	var apiScheduleRef api.ScheduleRef
 	if source != nil {
@@ -1915,6 +1939,10 @@ func ScheduleViewFromProto(source *v1.ScheduleView) api.ScheduleView {
 		apiScheduleView.TimeZone = (*source).TimeZone
 		apiScheduleView.Paused = (*source).Paused
 		apiScheduleView.Notify = (*source).Notify
+		apiScheduleView.After = (*source).After
+		apiScheduleView.Queued = (*source).Queued
+		apiScheduleView.Backfill = pClusterv1BackfillViewToPApiBackfillView((*source).Backfill)
+		apiScheduleView.Chain = pClusterv1ChainViewToPApiChainView((*source).Chain)
 		apiScheduleView.Next = (*source).Next
 		apiScheduleView.SubmittedAt = (*source).SubmittedAt
 		apiScheduleView.LastSuccessAt = (*source).LastSuccessAt
@@ -1951,6 +1979,10 @@ func ScheduleViewToProto(source api.ScheduleView) *v1.ScheduleView {
 			clusterv1ScheduleView.Runs[i] = apiRunViewToPClusterv1RunView(source.Runs[i])
 		}
 	}
+	clusterv1ScheduleView.After = source.After
+	clusterv1ScheduleView.Queued = source.Queued
+	clusterv1ScheduleView.Backfill = pApiBackfillViewToPClusterv1BackfillView(source.Backfill)
+	clusterv1ScheduleView.Chain = pApiChainViewToPClusterv1ChainView(source.Chain)
 	return &clusterv1ScheduleView
 }
 
@@ -2984,6 +3016,33 @@ func apiAmountViewToPClusterv1AmountView(source api.AmountView) *v1.AmountView {
 	return &clusterv1AmountView
 }
 
+func apiChainCellToPClusterv1ChainCell(source api.ChainCell) *v1.ChainCell {
+	var clusterv1ChainCell v1.ChainCell
+	clusterv1ChainCell.State = string(source.State)
+	clusterv1ChainCell.Id = modelJobIDToString(source.ID)
+	return &clusterv1ChainCell
+}
+
+func apiChainRowToPClusterv1ChainRow(source api.ChainRow) *v1.ChainRow {
+	var clusterv1ChainRow v1.ChainRow
+	clusterv1ChainRow.DueAt = source.DueAt
+	if source.Cells != nil {
+		clusterv1ChainRow.Cells = make([]*v1.ChainCell, len(source.Cells))
+		for i := 0; i < len(source.Cells); i++ {
+			clusterv1ChainRow.Cells[i] = apiChainCellToPClusterv1ChainCell(source.Cells[i])
+		}
+	}
+	return &clusterv1ChainRow
+}
+
+func apiChainStepToPClusterv1ChainStep(source api.ChainStep) *v1.ChainStep {
+	var clusterv1ChainStep v1.ChainStep
+	clusterv1ChainStep.Name = source.Name
+	clusterv1ChainStep.After = source.After
+	clusterv1ChainStep.Paused = source.Paused
+	return &clusterv1ChainStep
+}
+
 func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerView) *v1.ConnectServerView {
 	var clusterv1ConnectServerView v1.ConnectServerView
 	clusterv1ConnectServerView.User = source.User
@@ -3113,6 +3172,8 @@ func apiRunViewToPClusterv1RunView(source api.RunView) *v1.RunView {
 	clusterv1RunView.EndedAt = source.EndedAt
 	clusterv1RunView.ElapsedMs = source.ElapsedMs
 	clusterv1RunView.Extra = source.Extra
+	clusterv1RunView.StoppedBy = source.StoppedBy
+	clusterv1RunView.StoppedByRun = modelJobIDToString(source.StoppedByRun)
 	return &clusterv1RunView
 }
 
@@ -3283,6 +3344,7 @@ func modelGrantToPClusterv1Grant(source model.Grant) *v1.Grant {
 	var clusterv1Grant v1.Grant
 	clusterv1Grant.Name = source.Name
 	clusterv1Grant.Kill = source.Kill
+	clusterv1Grant.Run = source.Run
 	return &clusterv1Grant
 }
 
@@ -3443,6 +3505,25 @@ func modelUserLimitsToPClusterv1UserLimits(source model.UserLimits) *v1.UserLimi
 	return &clusterv1UserLimits
 }
 
+func pApiBackfillViewToPClusterv1BackfillView(source *api.BackfillView) *v1.BackfillView {
+	var pClusterv1BackfillView *v1.BackfillView
+	if source != nil {
+		var clusterv1BackfillView v1.BackfillView
+		clusterv1BackfillView.Index = (*source).Index
+		clusterv1BackfillView.State = string((*source).State)
+		clusterv1BackfillView.Count = encodeInt((*source).Count)
+		clusterv1BackfillView.Started = encodeInt((*source).Started)
+		clusterv1BackfillView.Only = (*source).Only
+		clusterv1BackfillView.CurrentAt = (*source).CurrentAt
+		clusterv1BackfillView.NextAt = (*source).NextAt
+		clusterv1BackfillView.LastAt = (*source).LastAt
+		clusterv1BackfillView.StoppedBy = (*source).StoppedBy
+		clusterv1BackfillView.StoppedByRun = modelJobIDToString((*source).StoppedByRun)
+		pClusterv1BackfillView = &clusterv1BackfillView
+	}
+	return pClusterv1BackfillView
+}
+
 func pApiBatchViewToPClusterv1BatchView(source *api.BatchView) *v1.BatchView {
 	var pClusterv1BatchView *v1.BatchView
 	if source != nil {
@@ -3458,6 +3539,27 @@ func pApiBatchViewToPClusterv1BatchView(source *api.BatchView) *v1.BatchView {
 		pClusterv1BatchView = &clusterv1BatchView
 	}
 	return pClusterv1BatchView
+}
+
+func pApiChainViewToPClusterv1ChainView(source *api.ChainView) *v1.ChainView {
+	var pClusterv1ChainView *v1.ChainView
+	if source != nil {
+		var clusterv1ChainView v1.ChainView
+		if (*source).Steps != nil {
+			clusterv1ChainView.Steps = make([]*v1.ChainStep, len((*source).Steps))
+			for i := 0; i < len((*source).Steps); i++ {
+				clusterv1ChainView.Steps[i] = apiChainStepToPClusterv1ChainStep((*source).Steps[i])
+			}
+		}
+		if (*source).Rows != nil {
+			clusterv1ChainView.Rows = make([]*v1.ChainRow, len((*source).Rows))
+			for j := 0; j < len((*source).Rows); j++ {
+				clusterv1ChainView.Rows[j] = apiChainRowToPClusterv1ChainRow((*source).Rows[j])
+			}
+		}
+		pClusterv1ChainView = &clusterv1ChainView
+	}
+	return pClusterv1ChainView
 }
 
 func pApiDriverProcessToPClusterv1DriverProcess(source *api.DriverProcess) *v1.DriverProcess {
@@ -3577,6 +3679,25 @@ func pClusterv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
 	return modelArtifact
 }
 
+func pClusterv1BackfillViewToPApiBackfillView(source *v1.BackfillView) *api.BackfillView {
+	var pApiBackfillView *api.BackfillView
+	if source != nil {
+		var apiBackfillView api.BackfillView
+		apiBackfillView.Index = (*source).Index
+		apiBackfillView.State = model.RunState((*source).State)
+		apiBackfillView.Count = decodeInt((*source).Count)
+		apiBackfillView.Started = decodeInt((*source).Started)
+		apiBackfillView.Only = (*source).Only
+		apiBackfillView.CurrentAt = (*source).CurrentAt
+		apiBackfillView.NextAt = (*source).NextAt
+		apiBackfillView.LastAt = (*source).LastAt
+		apiBackfillView.StoppedBy = (*source).StoppedBy
+		apiBackfillView.StoppedByRun = model.JobID((*source).StoppedByRun)
+		pApiBackfillView = &apiBackfillView
+	}
+	return pApiBackfillView
+}
+
 func pClusterv1BatchViewToPApiBatchView(source *v1.BatchView) *api.BatchView {
 	var pApiBatchView *api.BatchView
 	if source != nil {
@@ -3592,6 +3713,60 @@ func pClusterv1BatchViewToPApiBatchView(source *v1.BatchView) *api.BatchView {
 		pApiBatchView = &apiBatchView
 	}
 	return pApiBatchView
+}
+
+func pClusterv1ChainCellToApiChainCell(source *v1.ChainCell) api.ChainCell {
+	var apiChainCell api.ChainCell
+	if source != nil {
+		apiChainCell.State = model.RunState((*source).State)
+		apiChainCell.ID = model.JobID((*source).Id)
+	}
+	return apiChainCell
+}
+
+func pClusterv1ChainRowToApiChainRow(source *v1.ChainRow) api.ChainRow {
+	var apiChainRow api.ChainRow
+	if source != nil {
+		apiChainRow.DueAt = (*source).DueAt
+		if (*source).Cells != nil {
+			apiChainRow.Cells = make([]api.ChainCell, len((*source).Cells))
+			for i := 0; i < len((*source).Cells); i++ {
+				apiChainRow.Cells[i] = pClusterv1ChainCellToApiChainCell((*source).Cells[i])
+			}
+		}
+	}
+	return apiChainRow
+}
+
+func pClusterv1ChainStepToApiChainStep(source *v1.ChainStep) api.ChainStep {
+	var apiChainStep api.ChainStep
+	if source != nil {
+		apiChainStep.Name = (*source).Name
+		apiChainStep.After = (*source).After
+		apiChainStep.Paused = (*source).Paused
+	}
+	return apiChainStep
+}
+
+func pClusterv1ChainViewToPApiChainView(source *v1.ChainView) *api.ChainView {
+	var pApiChainView *api.ChainView
+	if source != nil {
+		var apiChainView api.ChainView
+		if (*source).Steps != nil {
+			apiChainView.Steps = make([]api.ChainStep, len((*source).Steps))
+			for i := 0; i < len((*source).Steps); i++ {
+				apiChainView.Steps[i] = pClusterv1ChainStepToApiChainStep((*source).Steps[i])
+			}
+		}
+		if (*source).Rows != nil {
+			apiChainView.Rows = make([]api.ChainRow, len((*source).Rows))
+			for j := 0; j < len((*source).Rows); j++ {
+				apiChainView.Rows[j] = pClusterv1ChainRowToApiChainRow((*source).Rows[j])
+			}
+		}
+		pApiChainView = &apiChainView
+	}
+	return pApiChainView
 }
 
 func pClusterv1CommandToModelCommand(source *v1.Command) model.Command {
@@ -3782,6 +3957,7 @@ func pClusterv1GrantToModelGrant(source *v1.Grant) model.Grant {
 	if source != nil {
 		modelGrant.Name = (*source).Name
 		modelGrant.Kill = (*source).Kill
+		modelGrant.Run = (*source).Run
 	}
 	return modelGrant
 }
@@ -4059,6 +4235,8 @@ func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
 		apiRunView.State = model.RunState((*source).State)
 		apiRunView.Reason = (*source).Reason
 		apiRunView.Extra = (*source).Extra
+		apiRunView.StoppedBy = (*source).StoppedBy
+		apiRunView.StoppedByRun = model.JobID((*source).StoppedByRun)
 		apiRunView.DueAt = (*source).DueAt
 		apiRunView.LastDueAt = (*source).LastDueAt
 		apiRunView.DueCount = decodeInt((*source).DueCount)

@@ -46,13 +46,13 @@ func (x *Explainer) remedy(j *model.Job, reasons []api.WhyReason) string {
 			return x.waitOr(j, r, reasons, "ask an operator to run `"+command+"`")
 		}
 		if r.Code == api.WhyBusy || r.Code == api.WhyGang {
-			return x.waitOr(j, r, reasons, x.wayToFit(j, r))
+			return x.waitOr(j, r, reasons, x.wayToFit(j, r, reasons))
 		}
 		if r.Code == api.WhyWithheld {
-			return "wait for that job to start, or " + x.wayToFree(j, r)
+			return "wait for that job to start, or " + x.wayToFree(j, r, reasons)
 		}
 		if r.Code == api.WhyDriverHeadroom && len(r.Holders) > 0 {
-			return x.waitOr(j, r, reasons, x.wayToFree(j, r))
+			return x.waitOr(j, r, reasons, x.wayToFree(j, r, reasons))
 		}
 	}
 	return ""
@@ -91,11 +91,11 @@ func raiseCommand(t model.Tenant, r *api.WhyReason) string {
 }
 
 // wayToFit returns the action that most likely gets a job the capacity that r shows as taken.
-func (x *Explainer) wayToFit(j *model.Job, r *api.WhyReason) string {
+func (x *Explainer) wayToFit(j *model.Job, r *api.WhyReason, reasons []api.WhyReason) string {
 	n := needOf(j, r.Profile)
 	sizedByFlags := r.Profile == model.ProfileDefault && j.HistoryOf == ""
 	if !sizedByFlags || n.gang > 1 || j.Live[r.Profile] > 0 {
-		return x.wayToFree(j, r)
+		return x.wayToFree(j, r, reasons)
 	}
 	again, unset := "submit it again", "without `--executor-cores`"
 	if x.listed(j).Connect {
@@ -109,7 +109,7 @@ func (x *Explainer) wayToFit(j *model.Job, r *api.WhyReason) string {
 	if namedCores && hearthWouldChoose && x.anyYields(j, r.Holders) {
 		return again + " " + unset + ", so that Hearth may start smaller executors"
 	}
-	return x.wayToFree(j, r)
+	return x.wayToFree(j, r, reasons)
 }
 
 // anyYields reports whether the policy and the queues let j preempt an executor of another of the holders.
@@ -120,10 +120,26 @@ func (x *Explainer) anyYields(j *model.Job, list []api.WhyHolder) bool {
 	})
 }
 
-// wayToFree returns the action that frees capacity, or adds some. Users can stop only their own jobs.
-func (x *Explainer) wayToFree(j *model.Job, r *api.WhyReason) string {
+// wayToFree returns the action that frees capacity, or adds some. Users can stop only their own jobs, and a kill
+// cannot be undone, so it is advised only if j would then start. Jobs that are ahead of j could take its place.
+func (x *Explainer) wayToFree(j *model.Job, r *api.WhyReason, reasons []api.WhyReason) string {
+	var ahead int64
+	if i := slices.IndexFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyAhead }); i >= 0 {
+		ahead = reasons[i].Have
+	}
+	if !j.IsDriver() { // a pass places drivers first
+		ahead += int64(len(x.waitingDrivers().first))
+	}
 	for _, h := range r.Holders {
-		if h.User == j.Tenant().User && h.ID != string(x.listed(j).ID) {
+		if h.User != j.Tenant().User || h.ID == string(x.listed(j).ID) {
+			continue
+		}
+		// The holder of a reservation is the job that is ahead, and the capacity is free already.
+		helps := r.Code == api.WhyWithheld && ahead <= 1
+		if r.Code != api.WhyWithheld && ahead == 0 {
+			helps = x.fitsWithout(j, r.Profile, model.JobID(h.ID))
+		}
+		if helps {
 			return fmt.Sprintf("stop %s with `hearth kill %s`", textName(h.Name), h.ID)
 		}
 	}

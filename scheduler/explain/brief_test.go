@@ -116,3 +116,33 @@ func TestWaiting_OrderOfAUsersSparkJobs(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestRemedy_AdvisesOnlyAKillThatLetsTheJobStart(t *testing.T) {
+	for name, tc := range map[string]struct {
+		ownCores int // of the 6, of which bob holds the rest
+		change   func(*state)
+		want     bool
+	}{
+		"frees enough":     {2, func(*state) {}, true},
+		"frees too little": {1, func(*state) {}, false},
+		"memory stays short": {2, func(s *state) {
+			s.apps[2].Profiles[0] = model.Profile{Cores: 2, MemoryMiB: 8000}
+		}, false},
+		"half of a gang": {2, func(s *state) {
+			s.apps[2].Spec.MinExecutors, s.apps[2].Targets[0] = 2, 2
+		}, false},
+		"a driver goes first":  {2, func(s *state) { s.driver("driver-1", 2, 512) }, false},
+		"another job is ahead": {2, func(s *state) { s.app("later", 1, 2, 512) }, false},
+	} {
+		s := newState()
+		s.worker("w1", 6, 8192, 0)
+		s.run(s.appOf("b", "bob", 1, 6-tc.ownCores, 512), "w1", 6-tc.ownCores, model.ExecutorRunning)
+		s.run(s.app("own", 1, tc.ownCores, 512), "w1", tc.ownCores, model.ExecutorRunning)
+		s.app("a", 1, 2, 512)
+		tc.change(s)
+		remedy := explain(t, s, string(s.apps[len(s.apps)-1].ID), Options{}).Remedy
+		if got := strings.Contains(remedy, "hearth kill own"); got != tc.want || remedy == "" {
+			t.Errorf("%s: got the remedy %q, want a kill: %t", name, remedy, tc.want)
+		}
+	}
+}

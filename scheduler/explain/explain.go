@@ -55,6 +55,8 @@ type Options struct {
 	Yield func() *preempt.Yield
 	// UsedMemoryMiB, if set, returns the memory that an unfinished process uses now, or model.Unmeasured.
 	UsedMemoryMiB func(*model.Executor) int64
+	// Order is that of another Explainer of the same state. Otherwise its parts are built on first use.
+	Order Order
 }
 
 // Explainer produces explanations for one view. It caches intermediate results, so explaining a
@@ -73,12 +75,8 @@ type Explainer struct {
 
 	yields int // explanations that have named idle processes
 
-	appQueue    *waitQueue // built lazily
-	driverQueue *waitQueue // built lazily
-	admission   *admission // built lazily
-	headroom    *headroom  // built lazily
-
-	positions map[model.JobID]int // in WaitingIDs, from 1; built lazily
+	admission *admission // built lazily
+	headroom  *headroom  // built lazily
 
 	search       *preempt.Search // built lazily
 	prospects    map[string]prospect

@@ -125,6 +125,7 @@ type fitting struct {
 	room      bool
 	reasons   []api.WhyReason
 	excluding map[exclusionsKey]*fitting
+	afterKill map[killKey]bool // results of fitsWithout
 
 	// The request would fit now if it had only fewerCores, or only lessMemoryMiB. Each is 0 if it would not.
 	fewerCores    int

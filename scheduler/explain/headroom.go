@@ -23,24 +23,15 @@ type headroom struct {
 }
 
 func (x *Explainer) newHeadroom() *headroom {
-	var all, open []*model.Worker
+	var all []*model.Worker
 	for i := range x.workers {
 		all = append(all, x.workers[i].rec)
 	}
-	x.v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
-		open = append(open, w)
-		return true
-	})
-	h := &headroom{
-		now:     scheduler.NewHeadroom(open),
+	return &headroom{
+		now:     x.headroomWithout(""),
 		alone:   scheduler.NewHeadroom(all),
 		reasons: make(map[string][]api.WhyReason),
 	}
-	x.v.HoldingDrivers(func(d *model.Job) bool {
-		h.now.Add(&d.Spec, d.Worker)
-		return true
-	})
-	return h
 }
 
 // driverHeadroom returns a reason if driver_headroom keeps a driver with request n from starting.

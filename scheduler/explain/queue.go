@@ -10,6 +10,19 @@ import (
 	"github.com/hearthd/hearth/scheduler"
 )
 
+// Order holds the order of all waiting jobs. Finding it takes far longer than explaining one job, and it does not
+// depend on the reader. It is never modified, so Explainers of the same state may share it.
+type Order struct {
+	apps, drivers *waitQueue
+	positions     map[model.JobID]int // in WaitingIDs, from 1
+}
+
+// Order returns the complete order, for Options.Order.
+func (x *Explainer) Order() Order {
+	x.Position("") // it needs all parts
+	return x.opt.Order
+}
+
 // waitQueue holds either the waiting applications or the queued drivers, in scheduling order.
 type waitQueue struct {
 	jobs []*model.Job
@@ -21,7 +34,7 @@ type waitQueue struct {
 
 // newWaitQueue returns the queue of jobs, which must be in scheduling order.
 func (x *Explainer) newWaitQueue(jobs []*model.Job) *waitQueue {
-	l := &waitQueue{jobs: jobs, before: make(map[model.JobID]int)}
+	l := &waitQueue{jobs: jobs, before: make(map[model.JobID]int, len(jobs))}
 	schedulable := 0
 	for _, j := range jobs {
 		l.before[j.ID] = schedulable
@@ -46,7 +59,7 @@ func (l *waitQueue) ahead(id model.JobID) []api.WhyReason {
 	if n == 0 {
 		return nil
 	}
-	r := api.WhyReason{Code: api.WhyAhead, Have: int64(n), Holders: l.first[:min(n, len(l.first))]}
+	r := api.WhyReason{Code: api.WhyAhead, Have: int64(n), Holders: slices.Clone(l.first[:min(n, len(l.first))])}
 	what := "job"
 	if model.IsDriver(id) {
 		what = "driver" // drivers have a queue of their own
@@ -57,8 +70,8 @@ func (l *waitQueue) ahead(id model.JobID) []api.WhyReason {
 
 // waitingApps returns the application queue, building it on first use.
 func (x *Explainer) waitingApps() *waitQueue {
-	if x.appQueue != nil {
-		return x.appQueue
+	if x.opt.Order.apps != nil {
+		return x.opt.Order.apps
 	}
 	var apps []*model.Job
 	x.v.ActiveApps(func(a *model.Job) bool {
@@ -73,22 +86,22 @@ func (x *Explainer) waitingApps() *waitQueue {
 	if x.fair() || len(x.settings.Queues) > 0 {
 		sortByTenant(x, apps, (*model.Job).Tenant)
 	}
-	x.appQueue = x.newWaitQueue(apps)
-	return x.appQueue
+	x.opt.Order.apps = x.newWaitQueue(apps)
+	return x.opt.Order.apps
 }
 
 // waitingDrivers returns the driver queue, building it on first use.
 func (x *Explainer) waitingDrivers() *waitQueue {
-	if x.driverQueue != nil {
-		return x.driverQueue
+	if x.opt.Order.drivers != nil {
+		return x.opt.Order.drivers
 	}
 	drivers := slices.Collect(x.v.QueuedDrivers)
 	if x.fair() {
 		sortWithinTenants(drivers, (*model.Job).IsDriver, notebookFirst)
 		sortByTenant(x, drivers, (*model.Job).Tenant)
 	}
-	x.driverQueue = x.newWaitQueue(drivers)
-	return x.driverQueue
+	x.opt.Order.drivers = x.newWaitQueue(drivers)
+	return x.opt.Order.drivers
 }
 
 // sortWithinTenants sorts the selected jobs of each tenant among their own places. It is stable.
@@ -155,16 +168,30 @@ func (x *Explainer) rankOf(t model.Tenant) *rank {
 // sortByTenant sorts work by the order in which a pass would first serve its tenants. It is stable.
 func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
 	ranks := make(map[model.Tenant]*rank)
-	for _, item := range list {
-		if t := tenant(item); ranks[t] == nil {
+	type ranked struct {
+		item T
+		rank *rank
+	}
+	sorted := make([]ranked, len(list))
+	for i, item := range list {
+		t := tenant(item)
+		if ranks[t] == nil {
 			ranks[t] = x.rankOf(t)
 		}
+		sorted[i] = ranked{item, ranks[t]}
 	}
-	slices.SortStableFunc(list, func(i, j T) int {
-		a, b := ranks[tenant(i)], ranks[tenant(j)]
-		return cmp.Or(cmp.Compare(b.queue.Priority, a.queue.Priority), a.share.Compare(b.share),
-			a.queue.Compare(a.executorCores, b.queue, b.executorCores), a.member.Compare(b.member))
-	})
+	slices.SortStableFunc(sorted, func(a, b ranked) int { return a.rank.compare(b.rank) })
+	for i := range sorted {
+		list[i] = sorted[i].item
+	}
+}
+
+func (a *rank) compare(b *rank) int {
+	if a == b { // most jobs of a long queue have the same tenant
+		return 0
+	}
+	return cmp.Or(cmp.Compare(b.queue.Priority, a.queue.Priority), a.share.Compare(b.share),
+		a.queue.Compare(a.executorCores, b.queue, b.executorCores), a.member.Compare(b.member))
 }
 
 // next explains a request that fits now. A dry run of the scheduler determines whether it would be

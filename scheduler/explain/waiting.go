@@ -119,13 +119,15 @@ func (x *Explainer) WaitingIDs() []model.JobID {
 
 // Position returns the place of a job in WaitingIDs, from 1, or 0 if it is not there.
 func (x *Explainer) Position(id model.JobID) int {
-	if x.positions == nil {
-		x.positions = make(map[model.JobID]int)
-		for i, waiting := range x.WaitingIDs() {
-			x.positions[waiting] = i + 1
+	order := &x.opt.Order
+	if order.positions == nil {
+		ids := x.WaitingIDs()
+		order.positions = make(map[model.JobID]int, len(ids))
+		for i, waiting := range ids {
+			order.positions[waiting] = i + 1
 		}
 	}
-	return x.positions[id]
+	return order.positions[id]
 }
 
 // summary returns the first reason of a waiting job in at most api.MaxWaitSummary characters. It quotes no process, so

@@ -114,6 +114,23 @@ func NewTrial(s State) *Trial {
 	return tr
 }
 
+// Clone returns a copy of the trial with its claims so far. Later claims in one of the two do not show in the other.
+func (tr *Trial) Clone() *Trial {
+	c := *tr // they share what no claim changes
+	c.allocated = maps.Clone(tr.allocated)
+	c.allocatedToDrivers = maps.Clone(tr.allocatedToDrivers)
+	c.rooms = maps.Clone(tr.rooms)
+	c.jobs = maps.Clone(tr.jobs)
+	c.held = maps.Clone(tr.held)
+	c.claimed = maps.Clone(tr.claimed)
+	c.shielded = maps.Clone(tr.shielded)
+	c.cloned = maps.Clone(tr.cloned)
+	for id := range tr.cloned {
+		c.jobs[id] = tr.jobs[id].Clone()
+	}
+	return &c
+}
+
 // stoppingPart returns the key under which a trial adds up the processes of a scope that are KILLING
 // or STUCK, but still count as allocated. The State has no scope with that key, and so reports zero.
 func stoppingPart(scope model.Scope) model.Scope { return "s" + scope }

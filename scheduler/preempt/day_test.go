@@ -12,6 +12,7 @@ import (
 // day is the team of test/e2e/spark.TestSparkDeployment_WorkingDay in virtual time, without the day's faults.
 type day struct {
 	*team
+	backfill  []*sparkJob
 	stream    *sparkJob
 	notebooks []*editor
 }
@@ -59,13 +60,13 @@ func (d *day) edit(e *editor) {
 	}
 }
 
-// lostInADay returns how many tasks the backfill loses while all other work takes its cores from it.
-func lostInADay(t *testing.T, seed uint64) (lost int) {
+// workingDay runs a whole day, in which all other work takes its cores from a backfill.
+func workingDay(t *testing.T, seed uint64) *day {
+	t.Helper()
 	d := &day{team: newTeam(newCluster(t), 3072, 8, 8, 8)}
 	d.quick, d.rnd = true, rand.New(rand.NewPCG(seed, 26))
-	var backfill []*sparkJob
 	for range 3 {
-		backfill = append(backfill, d.start(tasksOf("ann", 120)))
+		d.backfill = append(d.backfill, d.start(tasksOf("ann", 120)))
 	}
 	d.live(d.between(20, 40))
 	d.stream = d.start(sparkJob{user: "etl", tasks: 8, taskSeconds: 3, conf: "spark.driver.supervise=true"})
@@ -80,14 +81,20 @@ func lostInADay(t *testing.T, seed uint64) (lost int) {
 		}
 		d.live(240)
 	}
-	for _, job := range backfill {
+	return d
+}
+
+// lostInADay returns how many tasks the backfill loses.
+func lostInADay(t *testing.T, seed uint64) (lost int) {
+	t.Helper()
+	for _, job := range workingDay(t, seed).backfill {
 		lost += job.lostTasks
 	}
 	return lost
 }
 
 // A day has some twenty starts on a full cluster. Nearly all of them find the reserve of memory, or a paused executor
-// that ends in time. Of the first 300 days, four lose one or two tasks.
+// that ends in time. Of the first 300 days, six lose one or two tasks.
 func TestHarm_WorkingDaysRarelyLoseATask(t *testing.T) {
 	t.Parallel()
 	days, badDays := testtier.Size(4, 60), 0

@@ -11,9 +11,10 @@
 //   - A tenant is one user in one queue. A process is an executor or a cluster-mode driver.
 //   - A claim stops some processes, its victims, for waiting work, its claimant. The claimant gets a
 //     hold for each process that it will start, which keeps others from using the freed capacity.
+//     That is the ordinary model.ClaimKind. The others overbook, resize, pause and reserve.
 //   - The room of a worker is what is free or being freed by victims, minus the holds.
-//   - A wave is the claims of one call of Plan. A Search finds them, one request after another. A
-//     request is what one profile of a job wants.
+//   - A wave is the claims of one call of Plan. It has phases, in which a Search finds them, one
+//     request after another. A request is what one profile of a job wants.
 //   - A draft is a claim under construction. To weigh it is to ask fairshare whether it fits and is fair.
 //   - A gang is the executors of an application that can run only together, or not at all.
 //   - A victim with unset or elastic cores is split: a smaller executor replaces it on the cores that are left.

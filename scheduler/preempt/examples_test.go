@@ -121,7 +121,7 @@ func (ex example) run(t *testing.T) {
 	}
 }
 
-// The names are the rules of docs/concepts/fair-scheduling.md and the topics of docs/reference/scheduling.md.
+// The names are the rules and the topics of docs/reference/scheduling.md.
 func TestScheduling_DocumentedExamples(t *testing.T) {
 	t.Parallel()
 	for _, examples := range []map[string]example{

@@ -252,6 +252,23 @@ func TestHarm_MergeKillsNoTaskAndRarelyPausesInVain(t *testing.T) {
 	}
 }
 
+// The job keeps no data for long enough that its executors are paused, but never until their tasks end.
+func TestHarm_AbandonedMergeIsRetriedAfterAnHour(t *testing.T) {
+	t.Parallel()
+	tm, job := startFragmented(t, sparkJob{taskSeconds: 240, keeps: model.KeepsData})
+	tm.quick, tm.stepMs = true, 5000
+	tm.keepDataMostly(job, 180)
+	first := job.pauses
+	tm.keepDataMostly(job, 3240)
+	if first == 0 || job.pauses != first {
+		t.Errorf("got %d pauses in the first three minutes and %d later in the hour, want some and none", first, job.pauses-first)
+	}
+	tm.run(900) // without data
+	if got, want := tm.layout(), "w1: a4 a4; "; got != want || job.lostTasks > 0 {
+		t.Errorf("got %q and %d lost tasks, want %q and none", got, job.lostTasks, want)
+	}
+}
+
 func TestHarm_ShortJobKillsNoTaskThatIsPausedForAMerge(t *testing.T) {
 	t.Parallel()
 	tm, job := startFragmented(t, sparkJob{taskSeconds: endless})
@@ -384,7 +401,40 @@ func TestHarm_StartWaitsBrieflyForPausedExecutors(t *testing.T) {
 	}
 }
 
-// Each of Ann's scheduled runs used to stop her second stream.
+// Two jobs find no free memory, and one paused executor has finished its tasks. The job that does not get that executor
+// must wait or kill tasks, and only the lower priority would wait.
+func TestHarm_HigherPriorityStartsFirstOnAPausedExecutor(t *testing.T) {
+	t.Parallel()
+	tm := smallTeam(t)
+	tm.must(setting("queue.urgent.priority", "1"))
+	long := tm.start(tasksOf("ann", 540))
+	tm.run(30)
+	tm.start(tasksOf("cy", 540))
+	tm.run(90)
+	submit := func(user, queue string) model.JobID {
+		spec := inQueue(sparkSpec(), queue)
+		spec.Executors, spec.CoresMax, spec.Profile = 1, 1, model.Profile{Cores: 1, MemoryMiB: 10 << 10}
+		spec.Spark.Identity = user
+		return tm.must(fromUser(user, submitJob(spec))).Job
+	}
+	submit("bob", "default")
+	urgent := submit("dee", "urgent")
+	tm.run(tm.v().Settings().PreemptAfterMs / 1000) // both are due in the next step
+
+	executors := slices.Collect(tm.v().AllExecutors)
+	i := slices.IndexFunc(executors, func(e *model.Executor) bool { return e.Job == long.app && e.Paused() && e.Cores == 4 })
+	if i < 0 {
+		t.Fatalf("no large executor of ann is paused: %s", tm.layout())
+	}
+	delete(long.running, executors[i].ID)
+	tm.drive(long) // reports it idle
+	tm.run(20)
+	if got := tm.job(urgent).LiveCores; got != 1 || long.lostTasks > 0 {
+		t.Errorf("the urgent job has %d cores and ann has lost %d tasks, want 1 and 0, on %s", got, long.lostTasks, tm.layout())
+	}
+}
+
+// Ann's scheduled runs must not stop her second stream.
 func TestHarm_StreamAlwaysHasAnExecutor(t *testing.T) {
 	t.Parallel()
 	for _, cores := range [][]int{{5}, {6}, {8}, {8, 8}} {

@@ -58,7 +58,7 @@ func (s *Search) overbookFor(id model.JobID) (model.Claim, bool) {
 			continue
 		}
 		claim := s.accept(&req, draft{holds: []model.Hold{hold}})
-		claim.Overbook = true
+		claim.Kind = model.ClaimOverbook
 		return claim, true
 	}
 	return model.Claim{}, false

@@ -6,7 +6,8 @@ import (
 
 // A Spark job that is making progress is patient: it preempts the Spark executors of its own priority only after they
 // have finished their tasks. A wave therefore searches for its claims three times, and allows more victims each time.
-// Only the first search makes its claims. The victims of the others are paused, and a later wave finds them ready.
+// Only the first search makes its claims. The others run in a lookahead. Their victims are paused, and a later wave
+// finds them ready.
 type stage int
 
 const (
@@ -77,9 +78,9 @@ func (s *Search) hasOutlastedPause(process *model.Executor) bool {
 
 // planPauses finds the executors that the patient waits will preempt once those have finished their tasks. It reports
 // whether it has found all of them.
-func (s *Search) planPauses(due map[model.Tenant][]*wait) (finished bool) {
-	for _, s.stage = range []stage{pausedVictims, anyVictims} {
-		if s.stage == pausedVictims && len(s.trial.Paused) == 0 {
+func (l *lookahead) planPauses(due map[model.Tenant][]*wait) (finished bool) {
+	for _, l.stage = range []stage{pausedVictims, anyVictims} {
+		if l.stage == pausedVictims && len(l.trial.Paused) == 0 {
 			continue
 		}
 		patient := make(map[model.Tenant][]*wait)
@@ -92,8 +93,8 @@ func (s *Search) planPauses(due map[model.Tenant][]*wait) (finished bool) {
 				}
 			}
 		}
-		clear(s.progress)
-		if _, finished := s.planWave(patient); !finished {
+		clear(l.progress)
+		if _, finished := l.planClaims(patient); !finished {
 			return false
 		}
 	}
@@ -116,37 +117,38 @@ type pause struct {
 	claimant model.JobID
 }
 
-// updatePauses returns the claims that pause the executors which a search wants paused, and resume the others.
+// updatePauses returns the claims that pause the executors which a lookahead wants paused, and resume the others.
 //
 // A pause outlasts the need for it by half of ShareAfterMs while its claimant is active. Otherwise the executor would
 // get new tasks at the end of each of the claimant's stages, and never become idle.
-func (p *Planner) updatePauses(s *Search, finished bool) (claims []model.Claim) {
-	now, neededAt := s.v.Tick(), make(map[model.ExecutorRef]int64)
-	for _, wanted := range s.toPause {
+func (p *Planner) updatePauses(l *lookahead, finished bool) (claims []model.Claim) {
+	now, neededAt := l.v.Tick(), make(map[model.ExecutorRef]int64)
+	for _, wanted := range l.toPause {
 		ref := wanted.process.Ref()
 		neededAt[ref] = now
 		if !wanted.process.Paused() || wanted.process.PausedFor != wanted.claimant {
-			claims = append(claims, model.Claim{Claimant: wanted.claimant, Pause: true, Victims: victimsOf(ref)})
+			claim := model.Claim{Kind: model.ClaimPause, Claimant: wanted.claimant, Victims: victimsOf(ref)}
+			claims = append(claims, claim)
 		}
 	}
-	for _, process := range s.trial.Paused {
+	for _, process := range l.trial.Paused {
 		ref := process.Ref()
-		if neededAt[ref] == now || s.isStopped[process] {
+		if neededAt[ref] == now || l.isStopped[process] {
 			continue
 		}
 		last, known := p.pauseNeededAt[ref]
-		mayBeNeeded := !finished && now < process.PausedTick+s.settings.TaskGraceMs()
+		mayBeNeeded := !finished && now < process.PausedTick+l.settings.TaskGraceMs()
 		if !known || mayBeNeeded { // this leader is new, or has not reached the claimant
 			last = now
 		}
-		resumeAt := last + s.settings.ShareAfterMs()/2
-		claimant, active := s.v.ActiveApp(process.PausedFor)
+		resumeAt := last + l.settings.ShareAfterMs()/2
+		claimant, active := l.v.ActiveApp(process.PausedFor)
 		if active && !claimant.ContextStopped && claimant.ID != process.Job && now < resumeAt {
 			neededAt[ref] = last
-			s.wakeAtTick(resumeAt)
+			l.wakeAtTick(resumeAt)
 			continue
 		}
-		claims = append(claims, model.Claim{Claimant: process.Job, Resume: true, Victims: victimsOf(ref)})
+		claims = append(claims, model.Claim{Kind: model.ClaimResume, Claimant: process.Job, Victims: victimsOf(ref)})
 	}
 	p.pauseNeededAt = neededAt
 	return claims

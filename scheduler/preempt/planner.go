@@ -1,8 +1,6 @@
 package preempt
 
 import (
-	"slices"
-
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/fairshare"
@@ -45,10 +43,6 @@ type Options struct {
 // waveIntervalMs is the least time between two searches for claims.
 const waveIntervalMs = 1000
 
-// longPauseSearchIntervalMs is the time between two searches for pauses that run out of steps. Each starts from the
-// beginning, and pauses last for minutes, so one in every wave would only delay the jobs that are starting.
-const longPauseSearchIntervalMs = 30_000
-
 // Planner tracks how long work has waited, and plans claims for it. The times are not replicated, so a
 // failover restarts them. The zero Planner is ready for use. It is not safe for concurrent use.
 type Planner struct {
@@ -74,8 +68,7 @@ type Planner struct {
 	pauseNeededAt map[model.ExecutorRef]int64
 	// nextPauseSearchAt is the tick before which no wave searches for pauses or resizes.
 	nextPauseSearchAt int64
-	// mergesPostponed has, for some jobs, the tick before which their executors are not merged: see mergeRetryMs.
-	mergesPostponed map[model.JobID]int64
+	merges            merges
 }
 
 // Pass runs one scheduling pass with ix, and notes which work waits.
@@ -129,7 +122,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	if !isQuiet {
 		p.Levels = search.trial.Levels
 	}
-	wave, finished := p.search(search, due, mayOverbook)
+	wave, finished := p.runPhases(search, due, mayOverbook)
 	p.Closed = search.closed
 
 	// Closures end as time passes, and a pass must follow when one has ended. So they need the next wave
@@ -139,57 +132,6 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 		wakeAt = p.nextWaveAt
 	}
 	return wave, sooner(wakeAt, search.wakeAt)
-}
-
-// search runs the parts of a wave in their order. finished is false if it ran out of steps.
-func (p *Planner) search(
-	s *Search, due map[model.Tenant][]*wait, mayOverbook []*wait,
-) (wave []model.Claim, finished bool) {
-	reservations, releases := s.Review(p.withReservation())
-	s.resetSteps() // Review repeats all of its visits in each wave, so they must not use up the steps
-	overbookings := s.overbook(mayOverbook)
-	starts := s.startOnReadyVictims(dueStarts(due))
-	finished = !s.outOfSteps()
-
-	s.resetSteps()
-	claims, searchedAll := s.planWave(due)
-	if searchedAll {
-		for _, w := range p.waits {
-			w.searched = false // the next wave starts from the beginning
-		}
-	}
-	grants, overdueAt := s.grantReservations(due, reservations)
-	s.wakeAtTick(overdueAt)
-
-	patientClaims := p.searchPatiently(s, due)
-	return slices.Concat(overbookings, starts, claims, patientClaims, releases, grants), finished && searchedAll
-}
-
-// searchPatiently returns the claims that resize, pause and resume executors. It leaves the trial with claims that are
-// not made yet, so no other search may follow.
-func (p *Planner) searchPatiently(s *Search, due map[model.Tenant][]*wait) []model.Claim {
-	if s.v.Tick() < p.nextPauseSearchAt {
-		s.wakeAtTick(p.nextPauseSearchAt)
-		p.unsettled = true
-		return nil
-	}
-	s.resetSteps()
-	finished := s.planPauses(due)
-	if !finished {
-		p.nextPauseSearchAt = s.v.Tick() + longPauseSearchIntervalMs
-	}
-	s.resetSteps()
-	s.mergesPostponed = make(map[model.JobID]int64)
-	for id, until := range p.mergesPostponed {
-		if s.v.Tick() < until {
-			s.mergesPostponed[id] = until
-		}
-	}
-	resizes := s.planResizes()
-	p.mergesPostponed = s.mergesPostponed
-	pauses := p.updatePauses(s, finished)
-	p.unsettled = s.unsettled || len(p.pauseNeededAt) > 0
-	return slices.Concat(resizes, pauses)
 }
 
 // sooner returns the earlier of two ticks, where 0 means never.

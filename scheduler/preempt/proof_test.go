@@ -40,8 +40,8 @@ func (p *proof) afterClaim(s *cluster, c model.Claim, before *fsm.View) {
 		return
 	}
 	job, _ := before.Job(c.Claimant)
-	if !c.Overbook || model.CoresWithHolds(job) == 0 {
-		p.afterDecision(s, len(c.Holds) > 0 || c.Resize, c)
+	if c.Kind != model.ClaimOverbook || model.CoresWithHolds(job) == 0 {
+		p.afterDecision(s, len(c.Holds) > 0 || c.Kind == model.ClaimResize, c)
 		return
 	}
 	if askedMs := s.tick - max(job.SubmittedTick, job.RaisedTick); askedMs >= s.v().Settings().ShareAfterMs() {

@@ -140,10 +140,10 @@ func (s *cluster) checkHoldsWait() {
 
 // checkClaim checks the victims of a claim that was just applied, without package fairshare.
 func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
-	switch {
-	case c.Pause, c.Resume:
+	if c.Kind == model.ClaimPause || c.Kind == model.ClaimResume {
 		return
-	case c.Resize:
+	}
+	if c.Kind == model.ClaimResize {
 		s.checkResize(c, before)
 		return
 	}
@@ -355,7 +355,7 @@ func TestPreemption_Claimants(t *testing.T) {
 			wave, _ := p.Plan(w.after(5000).v().At(w.tick), preempt.Options{})
 			var got []int
 			for _, c := range wave {
-				if w.claimed(c); !c.Reserve {
+				if w.claimed(c); c.Kind != model.ClaimReserve {
 					got = append(got, len(c.Victims))
 				}
 			}

@@ -50,7 +50,7 @@ func (s *Search) Review(ids []model.JobID) (waiting []Reservation, releases []mo
 		if job := s.trial.Job(id); !job.IsDriver() && len(job.Holds) > 0 {
 			continue
 		}
-		releases = append(releases, model.Claim{Claimant: id, Release: true})
+		releases = append(releases, model.Claim{Kind: model.ClaimRelease, Claimant: id})
 	}
 	return waiting, releases
 }
@@ -76,7 +76,7 @@ func (s *Search) grantReservations(
 	}
 	for tenant, waits := range due {
 		if id, ok := s.nextToReserve(waits, reserved[tenant]); ok {
-			grants = append(grants, model.Claim{Claimant: id, Reserve: true})
+			grants = append(grants, model.Claim{Kind: model.ClaimReserve, Claimant: id})
 		}
 	}
 	slices.SortFunc(grants, func(a, b model.Claim) int { return cmp.Compare(a.Claimant, b.Claimant) })

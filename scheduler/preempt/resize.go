@@ -8,28 +8,37 @@ import (
 	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
-// mergeRetryMs is how long a job's executors are not merged after one of its tasks has outlasted a pause. A merge is
-// not worth the loss of a task, and each further pause would leave cores idle.
+// mergeRetryMs is how long a job's executors are not merged after a pause for a merge was in vain: a task has outlasted
+// the pause, or the merge was abandoned. A merge is not worth the loss of a task, and each further pause would leave
+// cores idle.
 const mergeRetryMs = 60 * 60 * 1000
 
+// merges is what one search for merges tells the next.
+type merges struct {
+	// pending has the jobs whose executors are paused for a merge.
+	pending map[model.JobID]bool
+	// postponed has, for some jobs, the tick before which their executors are not merged: see mergeRetryMs.
+	postponed map[model.JobID]int64
+}
+
 // planResizes returns the claims that end overbooking, and those that merge small executors. Like a patient job, it
-// first has the executors paused. It must follow the search for all other claims, whose victims may be enough.
-func (s *Search) planResizes() (claims []model.Claim) {
+// first has the executors paused. It must follow planPauses, whose victims may be enough.
+func (l *lookahead) planResizes() (claims []model.Claim) {
 	var overbooked []*worker
-	for i := range s.workers {
-		if w := &s.workers[i]; s.trial.Room(w.ID).Cores < 0 {
+	for i := range l.workers {
+		if w := &l.workers[i]; l.trial.Room(w.ID).Cores < 0 {
 			overbooked = append(overbooked, w)
-			s.unsettled = true
-			claims = append(claims, s.shrinkOn(w, s.trial.Surplus)...)
+			l.unsettled = true
+			claims = append(claims, l.shrinkOn(w, l.trial.Surplus)...)
 		}
 	}
 	// The job that is above its share may run elsewhere. Then one at its share shrinks, and claims from that job.
 	for _, w := range overbooked {
-		claims = append(claims, s.shrinkOn(w, s.coresToRegain)...)
+		claims = append(claims, l.shrinkOn(w, l.coresToRegain)...)
 	}
-	for _, id := range s.sparkApps {
-		if hasSmallExecutors(s.trial.Job(id)) {
-			claims = append(claims, s.mergeExecutors(id)...)
+	for _, id := range l.sparkApps {
+		if hasSmallExecutors(l.trial.Job(id)) {
+			claims = append(claims, l.mergeExecutors(id)...)
 		}
 	}
 	return claims
@@ -37,28 +46,28 @@ func (s *Search) planResizes() (claims []model.Claim) {
 
 // shrinkOn ends the overbooking of a worker, as far as the jobs there can spare cores. It ignores the cores of
 // processes that are younger than ShareAfterMs, because those of a short job are gone by then.
-func (s *Search) shrinkOn(w *worker, spareCores func(*model.Job) int) (claims []model.Claim) {
+func (l *lookahead) shrinkOn(w *worker, spareCores func(*model.Job) int) (claims []model.Claim) {
 	newCores := 0
 	var candidates []*model.Executor
-	for _, process := range s.processesOn(w) {
+	for _, process := range l.processesOn(w) {
 		switch {
-		case s.isVictim[process.Executor]:
-		case !process.State.Live() || s.isNew(process.Executor):
+		case l.isVictim[process.Executor]:
+		case !process.State.Live() || l.isNew(process.Executor):
 			newCores += process.Cores
 		default:
 			candidates = append(candidates, process.Executor)
 		}
 	}
-	newCores += s.trial.HeldCores(w.ID)
-	s.sortVictims(candidates)
+	newCores += l.trial.HeldCores(w.ID)
+	l.sortVictims(candidates)
 	slices.SortStableFunc(candidates, func(a, b *model.Executor) int { return trueFirst(a.Paused(), b.Paused()) })
 	for _, process := range candidates {
-		excess := -s.trial.Room(w.ID).Cores - newCores
-		if excess <= 0 || s.outOfSteps() {
+		excess := -l.trial.Room(w.ID).Cores - newCores
+		if excess <= 0 || l.outOfSteps() {
 			break
 		}
-		if kept, ok := s.coresToKeep(process, excess, spareCores(s.trial.Job(process.Job))); ok {
-			claims = append(claims, s.resize([]*model.Executor{process}, kept)...)
+		if kept, ok := l.coresToKeep(process, excess, spareCores(l.trial.Job(process.Job))); ok {
+			claims = append(claims, l.resize([]*model.Executor{process}, kept)...)
 		}
 	}
 	return claims
@@ -127,39 +136,60 @@ func hasSmallExecutors(job *model.Job) bool {
 //
 // A paused executor idles while its last task runs, so this goes on to another group only while less than a quarter of
 // the job's cores are affected.
-func (s *Search) mergeExecutors(id model.JobID) (claims []model.Claim) {
-	s.unsettled = true
-	if until, postponed := s.mergesPostponed[id]; postponed {
-		s.wakeAtTick(until)
+func (l *lookahead) mergeExecutors(id model.JobID) (claims []model.Claim) {
+	l.unsettled = true
+	if until, postponed := l.merges.postponed[id]; postponed {
+		l.wakeAtTick(until)
 		return nil
 	}
-	job := s.trial.Job(id)
-	if job.InBarrier || job.AwaitsBarrier || job.Spec.MinExecutors > 1 || !fairshare.Splits(job, model.ProfileDefault) {
-		return nil
-	}
+	job := l.trial.Job(id)
 	mostCores, affectedCores := max(job.LiveCores/4, 1), job.CoresLeaving
-	groups := s.groupsToMerge(job)
-	if slices.ContainsFunc(slices.Concat(groups...), s.hasOutlastedPause) {
-		s.mergesPostponed[id] = s.v.Tick() + mergeRetryMs
-		s.wakeAtTick(s.mergesPostponed[id])
+	groups := l.groupsToMerge(job)
+	if slices.ContainsFunc(slices.Concat(groups...), l.hasOutlastedPause) || l.abandonsMerge(job, groups) {
+		l.merges.postponed[id] = l.v.Tick() + mergeRetryMs
+		l.wakeAtTick(l.merges.postponed[id])
 		return nil
 	}
 	for _, group := range groups {
-		var freed model.Amount
-		for _, e := range group {
-			freed = freed.Plus(1, e.Amount())
+		if affectedCores >= mostCores || !l.mergeIsHarmless(l.trial.Job(id), group) {
+			continue
 		}
-		if affectedCores < mostCores && s.mergeIsHarmless(s.trial.Job(id), group, freed) {
-			claims = append(claims, s.resize(group, freed.Cores)...)
-			affectedCores += freed.Cores
+		cores := amountOf(group).Cores
+		merged := l.resize(group, cores)
+		if len(merged) == 0 {
+			l.merges.pending[id] = true
 		}
+		claims = append(claims, merged...)
+		affectedCores += cores
 	}
 	return claims
+}
+
+// abandonsMerge reports whether the last wave had a job's executors paused for a merge that cannot go on, for example
+// because they now keep data. A merge that gives way to a preemption or a shrinking does not count, because the job
+// itself could still merge.
+func (l *lookahead) abandonsMerge(job *model.Job, groups [][]*model.Executor) bool {
+	if !l.lastMerges.pending[job.ID] || job.CoresLeaving > 0 {
+		return false
+	}
+	isPaused := func(e *model.Executor) bool { return e.Job == job.ID && e.PausedFor == job.ID }
+	goesOn := func(group []*model.Executor) bool { return group[0].Paused() && l.mergeIsHarmless(job, group) }
+	return slices.ContainsFunc(l.trial.Paused, isPaused) && !slices.ContainsFunc(groups, goesOn)
+}
+
+func amountOf(group []*model.Executor) (sum model.Amount) {
+	for _, e := range group {
+		sum = sum.Plus(1, e.Amount())
+	}
+	return sum
 }
 
 // groupsToMerge returns groups of small executors on one worker, each with just enough cores for one of the full size
 // or else with all that are left there. Those that are already paused come first.
 func (s *Search) groupsToMerge(job *model.Job) (groups [][]*model.Executor) {
+	if job.InBarrier || job.AwaitsBarrier || job.Spec.MinExecutors > 1 || !fairshare.Splits(job, model.ProfileDefault) {
+		return nil
+	}
 	var small []*model.Executor
 	s.v.ExecutorsOf(job.ID, func(e *model.Executor) bool {
 		if s.mayMerge(job, e) {
@@ -203,7 +233,8 @@ func (s *Search) mayMerge(job *model.Job, e *model.Executor) bool {
 
 // mergeIsHarmless reports whether the job still wants all cores of a group, and the replacements fit into its memory.
 // The tenant's ratio must stay the same too, or merging and preemption could undo each other for ever.
-func (s *Search) mergeIsHarmless(job *model.Job, group []*model.Executor, freed model.Amount) bool {
+func (s *Search) mergeIsHarmless(job *model.Job, group []*model.Executor) bool {
+	freed := amountOf(group)
 	for _, hold := range replacementsOf(job, group[0], freed.Cores) {
 		freed = freed.Plus(-1, job.Spec.Profile.Amount(hold.Cores))
 	}
@@ -226,24 +257,30 @@ func replacementsOf(job *model.Job, process *model.Executor, cores int) (holds [
 
 // resize adds to the wave that executors of one job and worker are replaced with so many cores. It returns that claim
 // if they are ready, and otherwise has them paused.
-func (s *Search) resize(victims []*model.Executor, cores int) []model.Claim {
-	job := s.trial.Job(victims[0].Job)
-	claim := model.Claim{Claimant: job.ID, Resize: true, Holds: replacementsOf(job, victims[0], cores)}
+func (l *lookahead) resize(victims []*model.Executor, cores int) []model.Claim {
+	job := l.trial.Job(victims[0].Job)
+	claim := model.Claim{Kind: model.ClaimResize, Claimant: job.ID, Holds: replacementsOf(job, victims[0], cores)}
 	ready := true
 	for _, victim := range victims {
-		ready = ready && s.isReady(victim)
+		ready = ready && l.isReady(victim)
 		claim.Victims = append(claim.Victims,
-			model.Victim{Ref: victim.Ref(), Handover: s.trial.NeedsHandover(victim, len(victims))})
+			model.Victim{Ref: victim.Ref(), Handover: l.trial.NeedsHandover(victim, len(victims))})
 	}
+	l.recordResize(claim, victims, ready)
+	if ready {
+		l.wave.recordResize(claim, victims, ready)
+		return []model.Claim{claim}
+	}
+	return nil
+}
+
+// recordResize adds a resize to the search. If the victims are not ready, it has them paused.
+func (s *Search) recordResize(claim model.Claim, victims []*model.Executor, ready bool) {
 	for _, victim := range victims {
 		s.isVictim[victim], s.isStopped[victim] = true, ready
 		if !ready {
-			s.wantPaused(victim, job.ID)
+			s.wantPaused(victim, claim.Claimant)
 		}
 	}
-	s.trial.Resize(job, claim.Holds, victims)
-	if !ready {
-		return nil
-	}
-	return []model.Claim{claim}
+	s.trial.Resize(s.trial.Job(claim.Claimant), claim.Holds, victims)
 }

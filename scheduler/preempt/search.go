@@ -21,17 +21,14 @@ type Search struct {
 	closed          Closures      // set by Review
 	sparkApps       []model.JobID // the active ones
 
+	// stage and toPause keep their zero values, except in a lookahead.
 	stage   stage
 	toPause []pause
 	// wakeAt is the next tick at which a wave could find something else, although nothing has changed, or 0.
 	wakeAt         int64
 	hasOverbooking bool // some worker was overbooked at the start of the wave
-	// unsettled is set if a worker is overbooked, or a job has small executors.
-	unsettled bool
-	// mergesPostponed is Planner.mergesPostponed, which planResizes reads and adds to.
-	mergesPostponed map[model.JobID]int64
 
-	// What the claims of the wave have changed so far.
+	// What the claims of the wave have changed so far. A new field may need a copy in newLookahead.
 	trial          *fairshare.Trial
 	hasClaim       map[model.JobID]bool
 	isVictim       map[*model.Executor]bool

@@ -11,13 +11,13 @@ import (
 // however, some executors are usually paused already, and will free their memory as soon as their tasks end. If one of
 // those would make room, the job lets its first StartWaitMs pass before it kills a task. It pauses nothing itself.
 
-// pauseFilter limits the live victims of a request to paused executors of its own priority.
+// pauseFilter limits the live victims of a request to paused executors.
 type pauseFilter int
 
 const (
 	unfiltered     pauseFilter = iota
-	anyPaused                  // whether or not they still run tasks
-	pausedAndReady             // see isReady
+	anyPaused                  // those of its own priority, whether or not they still run tasks
+	pausedAndReady             // also those of a lower priority; see isReady
 )
 
 // passesPauseFilter reports whether the pauseFilter of a request allows a process as a victim.
@@ -25,14 +25,13 @@ func (s *Search) passesPauseFilter(req *request, process *model.Executor) bool {
 	if req.pauseFilter == unfiltered || !process.State.Live() {
 		return true
 	}
-	if !process.Paused() || !s.isPeer(req, process) {
-		return false
+	if req.pauseFilter == anyPaused {
+		return process.Paused() && s.isPeer(req, process)
 	}
-	return req.pauseFilter == anyPaused || s.isReady(process)
+	return process.Paused() && s.isReady(process)
 }
 
 // startOnReadyVictims returns the claims with which Spark jobs without a process take paused executors that are ready.
-// It must precede the search for other claims, which would give those executors to jobs that merely grow.
 func (s *Search) startOnReadyVictims(waits []*wait) (claims []model.Claim) {
 	if len(s.trial.Paused) == 0 {
 		return nil
@@ -55,8 +54,8 @@ func (s *Search) startOnReadyVictims(waits []*wait) (claims []model.Claim) {
 	return claims
 }
 
-// dueStarts returns the waits of Spark jobs without a process, oldest first.
-func dueStarts(due map[model.Tenant][]*wait) (starts []*wait) {
+// dueStarts returns the waits of Spark jobs without a process: the highest priority first, and then the oldest.
+func (s *Search) dueStarts(due map[model.Tenant][]*wait) (starts []*wait) {
 	for _, waits := range due {
 		for _, w := range waits {
 			if w.spark && w.cannotRun {
@@ -64,7 +63,10 @@ func dueStarts(due map[model.Tenant][]*wait) (starts []*wait) {
 			}
 		}
 	}
-	slices.SortFunc(starts, func(a, b *wait) int { return cmp.Compare(a.number, b.number) })
+	priority := func(w *wait) int { return s.settings.Queue(w.tenant.Queue).Priority }
+	slices.SortFunc(starts, func(a, b *wait) int {
+		return cmp.Or(cmp.Compare(priority(b), priority(a)), cmp.Compare(a.number, b.number))
+	})
 	return starts
 }
 

@@ -1,6 +1,7 @@
 package preempt_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +16,8 @@ import (
 // team runs simulated Spark jobs on a cluster. Their sizes come from the code that sizes real submissions.
 type team struct {
 	*cluster
-	jobs []*sparkJob
+	jobs    []*sparkJob // the unfinished ones
+	started []*sparkJob // all, in the order of submission
 }
 
 type deployMode int
@@ -49,6 +51,11 @@ type sparkJob struct {
 	// lostEarly counts the lost tasks whose executor was not paused for TaskGraceMs.
 	lostEarly int
 	pausedAt  map[model.ExecutorID]int64
+
+	// The ticks of its submission, of its first running executor, and of its end. They are 0 until then.
+	submitted, firstRan, ended int64
+	executors, pauses          int   // how many it has had
+	pausedIdleMs               int64 // the core time that its paused executors have spent without a task
 }
 
 type task struct{ startTick, endTick int64 }
@@ -94,7 +101,8 @@ func (tm *team) start(job sparkJob) *sparkJob {
 		start.StartUserServer.Properties = codec.UserServerToProto(own).GetProperties()
 		job.driver = tm.must(&replogv1.Command{Principal: job.user, Kind: start}).Job
 	}
-	tm.jobs = append(tm.jobs, &job)
+	job.submitted = tm.tick
+	tm.jobs, tm.started = append(tm.jobs, &job), append(tm.started, &job)
 	return &job
 }
 
@@ -181,10 +189,30 @@ func (tm *team) runTasks(job *sparkJob) {
 	if len(report.GetSetTargets().GetActivities()) > 0 {
 		tm.must(report)
 	}
+	tm.measure(job, executors, tasks)
 	job.running, job.pausedAt = tasks, pausedAt
 }
 
+// measure adds one step to a job's figures. It must precede the update of job.pausedAt.
+func (tm *team) measure(job *sparkJob, executors []*model.Executor, tasks map[model.ExecutorID][]task) {
+	for _, e := range executors {
+		job.firstRan = cmp.Or(job.firstRan, tm.tick)
+		pausedAt, known := job.pausedAt[e.ID]
+		if !known {
+			job.executors++
+		}
+		if !e.Paused() {
+			continue
+		}
+		job.pausedIdleMs += int64(e.Cores-len(tasks[e.ID])) * tm.stepMs
+		if e.PausedTick != pausedAt {
+			job.pauses++
+		}
+	}
+}
+
 func (tm *team) stop(job *sparkJob) {
+	job.ended = tm.tick
 	tm.jobs = slices.DeleteFunc(tm.jobs, func(other *sparkJob) bool { return other == job })
 	if job.app == "" {
 		tm.must(fromUser(job.user, killJob(job.driver)))

@@ -31,13 +31,13 @@ type backlog struct {
 	oldestSparkApp uint64
 }
 
-// planWave returns the claims for the waits that are due. It plans one claim at a time, and chooses the
+// planClaims returns the claims for the waits that are due. It plans one claim at a time, and chooses the
 // tenant anew for each. If Ann runs all 9 cores and Ben and Cy both wait, they claim a core in turns
 // until each has 3.
 //
 // finished is false if it ran out of steps. The next wave then continues with the waits that are not
 // marked as searched.
-func (s *Search) planWave(due map[model.Tenant][]*wait) (wave []model.Claim, finished bool) {
+func (s *Search) planClaims(due map[model.Tenant][]*wait) (claims []model.Claim, finished bool) {
 	backlogs := s.backlogsOf(due)
 	holds := 0
 	for len(backlogs) > 0 {
@@ -45,19 +45,19 @@ func (s *Search) planWave(due map[model.Tenant][]*wait) (wave []model.Claim, fin
 			break
 		}
 		if s.outOfSteps() {
-			return wave, false
+			return claims, false
 		}
 		for _, b := range backlogs {
 			b.standing = s.trial.Standing(b.tenant) // the last claim may have changed it
 		}
 		next := slices.MinFunc(backlogs, s.compareBacklogs)
 		if claim, ok := s.claimFromBacklog(next); ok {
-			wave = append(wave, claim)
+			claims = append(claims, claim)
 			holds += len(claim.Holds)
 		}
 		backlogs = slices.DeleteFunc(backlogs, func(b *backlog) bool { return len(b.waits) == 0 })
 	}
-	return wave, true
+	return claims, true
 }
 
 // backlogsOf sorts each tenant's waits, reservations first. It leaves out the waits that an unfinished

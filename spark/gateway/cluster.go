@@ -34,6 +34,13 @@ func (g *Gateway) submitDriver(
 	if err != nil {
 		return dialect.SubmitDriverResponse(false, "", g.explain(c, err))
 	}
+	// Otherwise the job would run although its submitter, which never hears of it, reports a failure.
+	confirming, stop := context.WithTimeout(ctx, gcmTimeout+gcmGrace)
+	defer stop()
+	if !g.confirmGCM(confirming, c) {
+		c.update(func(p *peer) { p.hangUp = true })
+		return dialect.SubmitDriverResponse(false, "", "Hearth: no response over AES-GCM; submit again")
+	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	req.Version = g.submitterSeries(ctx, c, req, m.Command.Env["SPARK_HOME"])

@@ -164,16 +164,7 @@ func (l *link) dialOnce(ctx context.Context, addr string) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	nc, err := l.g.cfg.Dial(dialCtx, addr)
-	if err != nil {
-		release()
-		return nil, err
-	}
-	c, err := open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
-		return auth.Connect(nc, auth.Config{Secret: who.Secret.Reveal(), TLS: l.g.cfg.TLS, Master: true}, who.Mode)
-	})
+	c, err := l.g.connect(ctx, addr, who)
 	release()
 	if err != nil {
 		return nil, err
@@ -188,6 +179,19 @@ func (l *link) dialOnce(ctx context.Context, addr string) (*conn, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// connect dials a driver and authenticates to it. Nothing reads from the connection yet.
+func (g *Gateway) connect(ctx context.Context, addr string, who auth.Peer) (*conn, error) {
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	nc, err := g.cfg.Dial(dialCtx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
+		return auth.Connect(nc, auth.Config{Secret: who.Secret.Reveal(), TLS: g.cfg.TLS, Master: true}, who.Mode)
+	})
 }
 
 // AddressOf converts a valid host:port to Spark's form.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
@@ -41,10 +42,16 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 	}
 	spec.Spark.Security = string(c.auth.Mode)
 	spec.Spark.PeerHost = hostOf(c.nc)
+	if c.auth.Mode == auth.GCMV2 && spec.Require[model.SparkLabelShufflePort] != "" {
+		spec.Require[sparkconf.ShuffleGCMLabel] = model.SparkLabelValue
+	}
 	c.update(func(p *peer) {
 		p.expected, p.dialect, p.addr, p.master = &spec, dialect, m.Driver, cmp.Or(p.master, g.cfg.Address)
 	})
 	g.tasks.Go(func() {
+		if !g.confirmGCM(ctx, c) {
+			return
+		}
 		spec := spec // other goroutines read the original
 		spec.Require = g.executorLabels(ctx, c, m, spec.Require)
 		if g.isStockByDefault(m, cmp.Or(model.SparkCredential(c.token()), attempt)) {
@@ -131,6 +138,9 @@ func specOf(m message.RegisterApplication) (model.JobSpec, string, error) {
 		} else if err := s.set(&spec, name, value); err != nil {
 			errs = append(errs, fmt.Errorf("spark.executorEnv.%s: %w", name, err))
 		}
+	}
+	if m.TaskGPUs > 0 && m.TaskGPUs < profile.Resources["gpu"] {
+		spec.Command.Env = append(spec.Command.Env, sparkconf.DividedGPUsEnv)
 	}
 	installation := model.SparkBuildLabel(m.Build)
 	if s.version != "" {

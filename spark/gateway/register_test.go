@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 func registration(env map[string]string) message.RegisterApplication {
@@ -103,5 +105,19 @@ func TestSpecOf_ProfilesInheritOverhead(t *testing.T) {
 	other := profileOf(message.Profile{NonHeapMiB: map[string]int{message.OffHeap: 0}}, spec.Profile)
 	if err != nil || spec.Profile.MemoryMiB != 3015 || other.MemoryMiB != 3005 {
 		t.Errorf("got %+v, %+v and error %v, want 3015 and 3005 MiB", spec.Profile, other, err)
+	}
+}
+
+func TestSpecOf_MarksDividedGPUs(t *testing.T) {
+	for _, tc := range []struct {
+		executor, task int
+		want           bool
+	}{{2, 1, true}, {4, 2, true}, {2, 2, false}, {1, 1, false}, {2, 0, false}} {
+		m := registration(nil)
+		m.Profile.Resources, m.TaskGPUs = map[string]int{"gpu": tc.executor}, tc.task
+		spec, _, err := specOf(m)
+		if got := slices.Contains(spec.Command.Env, sparkconf.DividedGPUsEnv); err != nil || got != tc.want {
+			t.Errorf("%d of %d GPUs: got %t and error %v, want %t", tc.task, tc.executor, got, err, tc.want)
+		}
 	}
 }

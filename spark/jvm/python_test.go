@@ -17,6 +17,7 @@ func runPython(t *testing.T, program string, before ...string) (dir, output stri
 	}
 	dir = t.TempDir()
 	main := strings.Replace(string(PythonMain().Data), "GRACE_SECONDS = 10", "GRACE_SECONDS = 0.2", 1)
+	main = strings.Replace(main, "LINE_SECONDS = 1", "LINE_SECONDS = 0.05", 1)
 	for name, text := range map[string]string{PythonMain().Name: main, "jobs/job.py": "import os, sys, threading, time\n" + program} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -95,5 +96,26 @@ func TestPythonMain_KeepsThePathOfAnInterpreterThatSetsItsOwn(t *testing.T) {
 	const pex = "import runpy, sys; del sys.argv[0]; sys.path[0] = '/packed'; runpy.run_path(sys.argv[0])"
 	if _, out, code := runPython(t, "print(sys.path[0])", "-c", pex, PythonMain().Name); out != "/packed\n" || code != 0 {
 		t.Errorf("got %d and %q, want the interpreter's entry", code, out)
+	}
+}
+
+func TestPythonMain_NotesTheExitMessageAndAThreadThatHasDied(t *testing.T) {
+	const program = "for f in (lambda: 1/0, sys.exit):\n  t = threading.Thread(target=f, name='poll'); t.start(); t.join()\nsys.exit('no input')"
+	dir, out, _ := runPython(t, program, PythonMain().Name)
+	message, _ := os.ReadFile(filepath.Join(dir, ".hearth-no-exception"))
+	note, _ := os.ReadFile(filepath.Join(dir, ".hearth-failed-thread"))
+	if string(message) != "no input" || !strings.HasPrefix(string(note), "the thread poll has died\n") ||
+		!strings.HasSuffix(string(note), "ZeroDivisionError: division by zero\n") || !strings.Contains(out, "Exception in thread poll") {
+		t.Errorf("got the message %q, the note %q and the output %q, want the message, and the error in both", message, note, out)
+	}
+}
+
+func TestPythonMain_RecordsTheLineThatWaitsForSpark(t *testing.T) {
+	const program = `spark = {"__name__": "py4j.java_gateway", "os": os, "time": time}
+exec("def call(path):\n  while not os.path.exists(path) or not os.path.getsize(path): time.sleep(0.01)", spark)
+spark["call"](".hearth-python-line")
+print(open(".hearth-python-line").read(), threading.active_count())`
+	if _, got, _ := runPython(t, program, PythonMain().Name); got != "job.py:4 1\n" {
+		t.Errorf("got %q, want line 4 and no visible thread", got)
 	}
 }

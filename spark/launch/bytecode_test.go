@@ -25,6 +25,7 @@ func TestBytecode_SparesCompiling(t *testing.T) {
 	}
 	home, dir := newHome(t, map[string]string{
 		"python/lib/pyspark.zip": jarOf(t, "pyspark/__init__.py", "print('old')"), "site/sitecustomize.py": "print('site')",
+		"jars/core.jar": jarOf(t, "org/A.class", ""),
 	}), t.TempDir()
 	library, venv := home+"/python/lib/pyspark.zip", filepath.Join(t.TempDir(), "venv")
 	in := &Installation{Home: home, Env: Env{"PYSPARK_PYTHON": string(python)}}
@@ -42,6 +43,17 @@ sys.addaudithook(lambda event, args: event == "compile" and "pyspark" in str(arg
 		diff(t, step, strings.Join(strings.Fields(string(out)), " "), "site "+output+" "+library+"/pyspark/__init__.py")
 	}
 	want("shared cache", "", "old")
+
+	// PySpark invalidates the importers' caches before every task.
+	want("unchanged archives", `import importlib
+sys.path.insert(0, os.path.realpath(os.environ["SPARK_HOME"] + "/jars/core.jar"))
+import pyspark
+sys.addaudithook(lambda event, args: event == "open" and str(args[0]).endswith(("pyspark.zip", ".jar")) and print("read"))
+importlib.invalidate_caches()`, "old")
+	want("replaced archive", `import importlib, zipfile
+with zipfile.ZipFile("`+library+`", "a") as z: z.writestr("added.py", "print('added')")
+importlib.invalidate_caches()
+import added`, "compiled added old")
 
 	first, _ := in.BytecodeName()
 	must(os.WriteFile(library, []byte(jarOf(t, "pyspark/__init__.py", "print('changed')")), 0o600))

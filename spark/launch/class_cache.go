@@ -37,6 +37,20 @@ func (in *Installation) ClassCacheName() (string, error) {
 	return in.nameAfter(append([]string{in.Java}, jars...), ".jsa")
 }
 
+// CacheInputs returns a text that changes when Java, Python, the set of jars or the set of configuration files does.
+// It is much cheaper than ClassCacheName, which may open every jar.
+func (in *Installation) CacheInputs() string {
+	jars, _ := in.jars() // ClassCacheName reports the error
+	files := []string{in.Java, lookPath(in.python(), in.Env), in.Env["SPARK_CONF_DIR"]}
+	var text strings.Builder
+	for _, file := range slices.Concat(files, jars, in.pythonLibraries()) {
+		if info, err := os.Stat(file); err == nil {
+			_, _ = fmt.Fprintln(&text, file, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	return text.String()
+}
+
 // jars returns the paths that allJars stands for.
 func (in *Installation) jars() ([]string, error) {
 	dir := filepath.Dir(in.allJars())
@@ -100,9 +114,10 @@ func (in *Installation) PrepareClassCache(dir string) error {
 	return nil
 }
 
-// CreateClassCache runs a local job with SQL, PySpark and Spark Connect in the prepared directory dir, and caches the
-// classes that it loaded. No application contributes to the class cache. It takes about a minute of CPU time, at the
-// lowest priority, and returns the path of a file in dir. configure is as for Load.
+// CreateClassCache runs a local job with SQL, PySpark, Spark Connect, the UI, encryption and Hive in the prepared
+// directory dir, and caches the classes that it loaded. The job listens only on loopback. No application contributes
+// to the class cache. It takes about a minute of CPU time, at the lowest priority, and returns the path of a file in
+// dir. configure is as for Load.
 func (in *Installation) CreateClassCache(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
 	const classes, stubs, cache = "classes.txt", "stubs", "classes.jsa"
 	// The site's configuration could make the job contact a metastore or write an event log.
@@ -114,10 +129,12 @@ func (in *Installation) CreateClassCache(ctx context.Context, dir string, config
 	delete(env, "PYSPARK_DRIVER_PYTHON") // it may name a notebook server
 	env["TMPDIR"] = dir
 	env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf(`%s -Djava.io.tmpdir="%s"`, env["JAVA_TOOL_OPTIONS"], dir)
+	// Hearth's jar comes last, as in a job, because its UI filter for Spark 3 must not hide that of Spark 4.
+	env["SPARK_DIST_CLASSPATH"] = strings.TrimPrefix(env["SPARK_DIST_CLASSPATH"]+":"+jvm.AgentJarName, ":")
 	train := []string{
-		filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
+		filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local",
 		"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-		"--driver-class-path", jvm.AgentJarName, "--class", jvm.Training, "spark-internal", "a", "b",
+		"--class", jvm.Training, "spark-internal", "a", "b",
 	}
 	if err := runNice(ctx, train, env, dir, configure); err != nil {
 		return "", err

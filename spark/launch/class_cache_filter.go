@@ -10,13 +10,18 @@ import (
 	"regexp"
 )
 
-// HotSpot puts two kinds of class into a class cache that later crash it with SIGSEGV, once Flight Recorder or an
+// HotSpot puts three kinds of class into a class cache that later crash it with SIGSEGV, once Flight Recorder or an
 // agent instruments the JVM. Both can attach to a running JVM, so no check of its options is enough, and the cache
 // must not hold such classes.
 
 // speciesLine matches the lines of a class list that make the JVM generate a BoundMethodHandle$Species class. Java 17
 // looks for the class file of every cached class to show it to an agent, and these have none (JDK-8280767).
 var speciesLine = regexp.MustCompile(`(?m)^@lambda-form-invoker \[SPECIES_RESOLVE\].*\n?`)
+
+// versionedPrefix matches the directory in which a multi-release jar has the classes for a newer Java. Java 17 does not
+// look there for the class file to show to an agent, so it finds none for a class that the jar has only there. Spark
+// 3.5's Log4j has such a class.
+var versionedPrefix = regexp.MustCompile(`^META-INF/versions/\d+/`)
 
 // java6Version is the first major version of class files that the JVM can verify and link while it writes a cache.
 const java6Version = 50
@@ -44,29 +49,37 @@ func (in *Installation) excludeUnsafeClasses(dir, classList, stubs string) error
 		return err
 	}
 	for _, jar := range jars {
-		if err := hideOldClasses(jar, root, stubs); err != nil {
-			return fmt.Errorf("exclude the old classes of %s: %w", jar, err)
+		if err := hideUnsafeClasses(jar, root, stubs); err != nil {
+			return fmt.Errorf("exclude the unsafe classes of %s: %w", jar, err)
 		}
 	}
 	return nil
 }
 
-// hideOldClasses writes an empty file to stubs for each class in jar that is compiled for Java 5 or older, such as
-// those of ASM. Java 17 and 21 cache such a class unlinked, and crash if they load it before an agent redefines any
-// class, and its subclass afterwards (JDK-8342303). Removing it from the class list would not help, because the JVM
-// also caches whatever it loads to verify another class. A stub cannot be loaded, so the JVM skips the classes that
-// need it too.
-func hideOldClasses(jar string, root *os.Root, stubs string) error {
+// hideUnsafeClasses writes an empty file to stubs for each class that jar has only below versionedPrefix, and for each
+// that is compiled for Java 5 or older, such as those of ASM. Java 17 and 21 cache an old class unlinked, and crash if
+// they load it before an agent redefines any class, and its subclass afterwards (JDK-8342303). Removing a class from
+// the class list would not help, because the JVM also caches whatever it loads to verify another class. A stub cannot
+// be loaded, so the JVM skips the classes that need it too.
+func hideUnsafeClasses(jar string, root *os.Root, stubs string) error {
 	r, err := zip.OpenReader(jar)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = r.Close() }()
+	inJar := map[string]bool{}
 	for _, f := range r.File {
-		if filepath.Ext(f.Name) != ".class" || !filepath.IsLocal(f.Name) || !isOldClass(f) {
+		inJar[f.Name] = true
+	}
+	for _, f := range r.File {
+		name := versionedPrefix.ReplaceAllString(f.Name, "")
+		if filepath.Ext(name) != ".class" || !filepath.IsLocal(name) {
 			continue
 		}
-		stub := filepath.Join(stubs, f.Name)
+		if inJar[name] && !isOldClass(f) {
+			continue
+		}
+		stub := filepath.Join(stubs, name)
 		if err := root.MkdirAll(filepath.Dir(stub), 0o755); err != nil {
 			return err
 		}

@@ -17,12 +17,13 @@ func TestCreateClassCache_ExcludesClassesThatCrashWithAgents(t *testing.T) {
 	home := newHome(t, map[string]string{
 		"jars/java5.jar":   jarOf(t, "a/Old.class", header+"\x31"),
 		"jars/java6.jar":   jarOf(t, "a/New.class", header+"\x32"),
+		"jars/multi.jar":   jarOf(t, "META-INF/versions/9/a/Versioned.class", header+"\x35"),
 		"jars/outside.jar": jarOf(t, "../Old.class", header+"\x31"),
 		"bin/spark-submit": "#!/bin/sh\nprintf %s '" + species + safe + species + "' >classes.txt",
 		// It records what the JVM that writes the cache would see.
 		"bin/java": `#!/bin/sh
 			for arg; do case $arg in
-			-XX:SharedClassListFile=*) { echo "$3"; find . -type f -size 0; cat "${arg#*=}"; } >"$SEEN";;
+			-XX:SharedClassListFile=*) { echo "$3"; find . -type f -size 0 | sort; cat "${arg#*=}"; } >"$SEEN";;
 			esac; done`,
 	})
 	seen := filepath.Join(home, "seen")
@@ -31,7 +32,7 @@ func TestCreateClassCache_ExcludesClassesThatCrashWithAgents(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := os.ReadFile(seen)
-	diff(t, "class path, stubs and class list", string(got), ":"+home+"/jars/*\n./a/Old.class\n"+safe)
+	diff(t, "class path, stubs and class list", string(got), ":"+home+"/jars/*\n./a/Old.class\n./a/Versioned.class\n"+safe)
 }
 
 func TestProcess_ClassCacheYieldsToOptionsFromEverySource(t *testing.T) {

@@ -68,6 +68,9 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 		return nil, err
 	}
 	siteOptions = append(siteOptions, j.overrideHostZone(siteOptions, in.Env)...)
+	if !j.stock {
+		j.defaults = slices.Concat(j.defaults, spawnOptions(java, paths))
+	}
 	agent := j.agentOptions()
 	argv := slices.Concat([]string{java}, agent, tempOptions(paths.TempDir), j.defaults, siteOptions)
 	if j.stock {

@@ -1,8 +1,11 @@
 package launch
 
 import (
+	"archive/zip"
+	"bytes"
 	"cmp"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +18,33 @@ import (
 // GrantFile tells the shuffle service about one application, which must not be able to change it. The
 // service forgets the application when the file is removed.
 const GrantFile = ".hearth-shuffle"
+
+// GCMFile is an empty file beside the GrantFile of an application that uses AES-GCM with version 2 of the handshake.
+// Spark's clients do not tell a server their cipher.
+const GCMFile = ".hearth-shuffle-gcm"
+
+// HasGCMFix reports whether the Spark in home has the fix for SPARK-56227, without which a JVM reads only the first
+// AES-GCM message of a connection. It looks for a method that the fix has added, so it also finds a vendor's backport.
+func HasGCMFix(home string) bool {
+	in := Installation{Home: home}
+	if in.readVersion() != nil {
+		return false
+	}
+	name := fmt.Sprintf("spark-network-common_%s-%s.jar", in.Scala, in.Version)
+	jar, err := zip.OpenReader(filepath.Join(in.Home, "jars", name))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = jar.Close() }()
+	class, err := fs.ReadFile(jar, "org/apache/spark/network/crypto/GcmTransportCipher$DecryptionHandler.class")
+	return err == nil && bytes.Contains(class, []byte("resetForNextMessage"))
+}
+
+// AllHaveGCMFix reports whether there are installations in homes, and all have that fix. A host without Spark cannot
+// know which release the cluster will get.
+func AllHaveGCMFix(homes []string) bool {
+	return len(homes) > 0 && !slices.ContainsFunc(homes, func(home string) bool { return !HasGCMFix(home) })
+}
 
 // Grant returns the content of a GrantFile: the application's secret, and the only directories in which
 // it may read and remove blocks.

@@ -75,6 +75,7 @@ func (d *decoder) registerApplication(o *javaser.Object) RegisterApplication {
 		Command:          d.command(d.child(app, "command")),
 		Profile:          d.profile(profile),
 		TaskCores:        d.taskCores(profile),
+		TaskGPUs:         d.taskGPUs(profile),
 		Driver:           d.refAddress(ref),
 		DriverRef:        javaser.Marshal(ref),
 		Build:            buildOf(profile.Class),
@@ -157,6 +158,20 @@ func (d *decoder) taskCores(profile *javaser.Object) int {
 			return 0
 		}
 		return int(math.Ceil(amount))
+	}
+	return 0
+}
+
+// taskGPUs returns the GPUs of one task of a profile, or 0 unless the task takes whole ones.
+func (d *decoder) taskGPUs(profile *javaser.Object) int {
+	for _, e := range d.entries(d.field(profile, "taskResources")) {
+		if d.string(e.key) != "gpu" {
+			continue
+		}
+		amount, _ := d.field(d.object(e.value), "amount").(float64)
+		if amount >= 1 && amount <= math.MaxInt32 && amount == math.Trunc(amount) {
+			return int(amount)
+		}
 	}
 	return 0
 }

@@ -25,6 +25,8 @@ type RegisterApplication struct {
 	Profile Profile
 	// TaskCores is spark.task.cpus, rounded up, or 0 if the registration does not have it.
 	TaskCores int
+	// TaskGPUs is spark.task.resource.gpu.amount, or 0 if that is unset or not a whole number.
+	TaskGPUs int
 	// Driver is the address of the driver's EndpointAppClient.
 	Driver Address
 	// DriverRef is the driver's RpcEndpointRef as a stream of its own, for DialectOf.

@@ -11,6 +11,10 @@ const (
 	ShuffleRequire = ExecutorEnvPrefix + model.SparkShufflePortVar
 )
 
+// ShuffleGCMLabel marks a worker whose shuffle service can use AES-GCM. It lacks model.SparkLabelPrefix, because
+// older masters would take such a label for an installation's.
+const ShuffleGCMLabel = "spark-shuffle/gcm"
+
 // RemoveDefaultShuffleService removes from props the shuffle service that Hearth, and not the user, has turned on.
 func RemoveDefaultShuffleService(props map[string]string) {
 	if earlier := props[ShuffleRequire]; earlier != "" && props[ShufflePort] == earlier {

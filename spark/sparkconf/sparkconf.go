@@ -33,6 +33,9 @@ const (
 const (
 	Secret  = "spark.authenticate.secret" //nolint:gosec // the name of a property
 	Encrypt = "spark.network.crypto.enabled"
+	// Cipher and AuthEngineVersion must be the same for both ends of a connection.
+	Cipher            = "spark.network.crypto.cipher"
+	AuthEngineVersion = "spark.network.crypto.authEngineVersion"
 	// SASLFallback, which is on by default, lets a server turn Encrypt off. A server that lacks the
 	// secret can then relay the handshake to another and act as the client.
 	SASLFallback = "spark.network.crypto.saslFallback"
@@ -44,7 +47,7 @@ const (
 // returns "" for an unset property.
 func CustomEncryption(get func(name string) string) bool {
 	for name, usual := range map[string]string{
-		"spark.network.crypto.cipher": "AES/CTR/NoPadding", "spark.network.crypto.authEngineVersion": "1",
+		Cipher: "AES/CTR/NoPadding", AuthEngineVersion: "1",
 		"spark.network.sasl.serverAlwaysEncrypt": "false", "spark.ssl.rpc.enabled": "false",
 	} {
 		if value := get(name); value != "" && !strings.EqualFold(value, usual) {
@@ -52,6 +55,19 @@ func CustomEncryption(get func(name string) string) bool {
 		}
 	}
 	return false
+}
+
+// OnlyGCM reports whether the only CustomEncryption is AES-GCM with version 2 of the handshake, which Spark
+// recommends. The shuffle service of a worker with ShuffleGCMLabel accepts that.
+func OnlyGCM(get func(name string) string) bool {
+	others := func(name string) string {
+		if name == Cipher || name == AuthEngineVersion {
+			return ""
+		}
+		return get(name)
+	}
+	gcm := strings.EqualFold(get(Cipher), "AES/GCM/NoPadding") && get(AuthEngineVersion) == "2"
+	return gcm && !CustomEncryption(others)
 }
 
 var comment = regexp.MustCompile(`(?m)^[ \t]*[#!].*`)
@@ -63,8 +79,8 @@ func Parse(data []byte) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	props, err := Decode([]byte(text + "\n")) // unlike Java, the library fails on a continued last line
-	if err != nil {                           // its text may quote a secret
+	props, err := Decode([]byte(joinSurrogates(logicalLines(text))))
+	if err != nil { // its text may quote a secret
 		return nil, errors.New("not a valid properties file; check its backslashes")
 	}
 	trimmed := make(map[string]string, len(props))

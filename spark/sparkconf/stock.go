@@ -22,7 +22,7 @@ const (
 	StockClientNotice  = stockNotice + stockLosses
 
 	stockNotice = StockVar + " is true, so this job does without Hearth's "
-	stockLosses = "executor size, dynamic allocation, shuffle service and block migration"
+	stockLosses = "executor size, dynamic allocation, shuffle service, block migration and Kerberos"
 )
 
 // IsStock reports whether props set Stock to true. Like Spark, it ignores case and surrounding white space.

@@ -134,6 +134,7 @@ func CheckDefaults(changes map[string]string) error {
 		case ManagedProperty(name), name == "spark.app.name":
 			return fmt.Errorf("%w: %s cannot have a default, because it describes one driver; remove it",
 				model.ErrInvalid, name)
+		case sparkconf.IsTokenSetting(name):
 		case IsCredential(name, value), model.SecretHint(nil, map[string]string{name: value}) != "":
 			return fmt.Errorf("%w: %.128q seems to hold a password, and every user can read the settings; "+
 				"store it with `hearth secret set --group`, and name that secret in %s",

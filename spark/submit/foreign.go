@@ -37,6 +37,11 @@ func equivalents() map[string][]string {
 		"spark.yarn.dist.jars":                {"spark.jars"},
 		"spark.yarn.dist.archives":            {"spark.archives"},
 		"spark.yarn.dist.pyFiles":             {pyFilesProperty},
+		"spark.yarn.principal":                {sparkconf.Principal},
+		"spark.yarn.keytab":                   {sparkconf.Keytab},
+		"spark.yarn.kerberos.relogin.period":  {"spark.kerberos.relogin.period"},
+		"spark.yarn.access.namenodes":         {"spark.kerberos.access.hadoopFileSystems"},
+		"spark.yarn.access.hadoopFileSystems": {"spark.kerberos.access.hadoopFileSystems"},
 		"spark.yarn.queue":                    {QueueProperty},
 		"spark.yarn.driver.memoryOverhead":    {"spark.driver.memoryOverhead"},
 		"spark.yarn.executor.memoryOverhead":  {"spark.executor.memoryOverhead"},
@@ -230,7 +235,10 @@ func foreignAdvice() []struct{ parts, advice string } {
 			"choose workers by label with " + RequireProperty + " and " + executorRequireProperty,
 		},
 		{".priority .namespace .scheduler.name .role", "use --queue"},
-		{".keytab .principal .kerberos. .access. .security. .tokenConfRegex", "Hearth does not support Kerberos"},
+		{
+			".keytab .principal .kerberos. .access. .security. .tokenConfRegex",
+			"use --principal, --keytab, spark.kerberos.* and spark.security.credentials.*",
+		},
 		{
 			"yarn.am.resource. yarn.driver.resource. yarn.executor.resource. .gpus.",
 			"use spark.executor.resource.NAME.amount or spark.driver.resource.NAME.amount",

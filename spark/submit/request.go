@@ -298,6 +298,10 @@ func (r Request) readSecrets(spec *model.JobSpec) (err error) {
 		spec.RequireCapabilities()
 		spec.ExecutorRequire = model.WithCapability(spec.ExecutorRequire, model.CapabilitySecrets)
 	}
+	if spec.Secrets[sparkconf.Keytab] != "" {
+		spec.Require = model.WithCapability(spec.Require, sparkconf.KeytabCapability)
+		spec.ExecutorRequire = model.WithCapability(spec.ExecutorRequire, sparkconf.KeytabCapability)
+	}
 	// The driver expands these properties before it registers with a master.
 	for _, key := range []string{
 		"spark.executor.extraJavaOptions", "spark.executor.defaultJavaOptions", "spark.executor.extraClassPath",

@@ -2,6 +2,7 @@ package submit
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
@@ -18,8 +19,17 @@ func (r Request) WithShuffleService(workers release.Workers) Request {
 	var spec model.JobSpec
 	get := func(name string) string { return r.property(name, "") }
 	decided := get(sparkconf.ShuffleService) != "" || sparkconf.IsStock(props)
+	gcm := sparkconf.OnlyGCM(get)
+	unsupported := sparkconf.CustomEncryption(get) && !gcm
 	// Spec reports an error in the labels.
-	if decided || sparkconf.CustomEncryption(get) || r.readLabels(&spec) != nil {
+	if decided || unsupported || r.readLabels(&spec) != nil {
+		return r
+	}
+	lacksGCM := func(labels map[string]string) bool {
+		eligible := len(release.Workers{labels}.Matching(spec.ExecutorRequire)) > 0
+		return eligible && labels[sparkconf.ShuffleGCMLabel] == ""
+	}
+	if gcm && slices.ContainsFunc(workers, lacksGCM) {
 		return r
 	}
 	port := workers.ShufflePort(spec.ExecutorRequire)

@@ -41,3 +41,22 @@ func TestWithShuffleService_NeedsAllEligibleWorkers(t *testing.T) {
 		}
 	}
 }
+
+func TestWithShuffleService_NeedsGCMOnAllEligibleWorkers(t *testing.T) {
+	for _, c := range []struct{ name, value, secondHasGCM, want string }{
+		{"spark.a", "", "true", "true"},
+		{"spark.a", "", "", ""},
+		{VersionProperty, "4.0", "", "true"},
+		{sparkconf.AuthEngineVersion, "1", "true", ""},
+		{"spark.ssl.rpc.enabled", "true", "true", ""},
+	} {
+		workers := sparktest.Workers("4.0.5", "3.5.10")
+		for i, hasGCM := range []string{"true", c.secondHasGCM} {
+			workers[i][model.SparkLabelShufflePort], workers[i][sparkconf.ShuffleGCMLabel] = "7000", hasGCM
+		}
+		props := map[string]string{sparkconf.Cipher: "AES/GCM/NoPadding", sparkconf.AuthEngineVersion: "2", c.name: c.value}
+		if got := (Request{Properties: props}).WithShuffleService(workers).Properties[sparkconf.ShuffleService]; got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

@@ -53,13 +53,13 @@ func readText(t *testing.T, path string) string {
 	return string(text)
 }
 
-// The decision records have their own index.
+// The site leaves out the internals.
 func TestDocs_NavigationHasEveryPage(t *testing.T) {
 	var listed []string
 	for _, page := range regexp.MustCompile(`\S+\.md`).FindAllString(readText(t, "mkdocs.yml"), -1) {
 		listed = append(listed, "docs/"+page)
 	}
-	listed = append(listed, glob("docs/internals/adr/0*.md")...)
+	listed = append(listed, slices.Concat(glob("docs/internals/*.md"), glob("docs/internals/*/*.md"))...)
 	if diff := cmp.Diff(slices.Sorted(slices.Values(docPages())), slices.Sorted(slices.Values(listed))); diff != "" {
 		t.Errorf("the navigation differs from the pages (-docs +mkdocs.yml):\n%s", diff)
 	}
@@ -67,16 +67,54 @@ func TestDocs_NavigationHasEveryPage(t *testing.T) {
 
 // Messages, help texts and comments name pages by their paths.
 func TestDocs_PagesNamedInCodeExist(t *testing.T) {
-	grep := exec.Command("git", "grep", "--no-index", "--exclude-standard", "-IoE", `docs/[a-z0-9/-]+\.md`)
+	pages := docPages()
+	for _, match := range gitGrep(t, `docs/[a-z0-9/-]+\.md`) {
+		if file, page, _ := strings.Cut(match, ":"); !slices.Contains(pages, page) {
+			t.Errorf("%s names %s, which does not exist", file, page)
+		}
+	}
+}
+
+// gitGrep returns "FILE:MATCH" for each match of an extended regular expression in the files that paths select.
+func gitGrep(t *testing.T, pattern string, paths ...string) []string {
+	t.Helper()
+	grep := exec.Command("git", append([]string{"grep", "--no-index", "--exclude-standard", "-IoE", pattern, "--"}, paths...)...)
 	grep.Dir = root
 	out, err := grep.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages := docPages()
-	for match := range strings.FieldsSeq(string(out)) {
-		if file, page, _ := strings.Cut(match, ":"); !slices.Contains(pages, page) {
-			t.Errorf("%s names %s, which does not exist", file, page)
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
+}
+
+// Messages in Go, Python and Java, and the web UI, link to the site.
+func TestDocs_LinksToTheSiteResolve(t *testing.T) {
+	for _, match := range gitGrep(t, `hearthd\.github\.io/hearth/[a-z0-9/-]+/(#[a-z0-9_-]+)?`) {
+		file, link, _ := strings.Cut(match, ":hearthd.github.io/hearth/")
+		dir, anchor, _ := strings.Cut(link, "#")
+		page := "docs/" + strings.TrimSuffix(dir, "/") + ".md"
+		if !slices.Contains(docPages(), page) || strings.HasPrefix(dir, "internals/") {
+			t.Errorf("%s links to %s, which is not on the site", file, link)
+		} else if anchor != "" && !slices.Contains(anchorsIn(t, filepath.Join(root, page)), anchor) {
+			t.Errorf("%s links to %s, which is not a heading", file, link)
+		}
+	}
+}
+
+// The tests that run the manual's code blocks are slow, so this test notices a renamed heading before they do. It
+// finds the headings that are written as "## Title" or passed directly to a common helper, and accepts them on any page.
+func TestDocs_HeadingsNamedInTestsExist(t *testing.T) {
+	var headings []string
+	for _, page := range slices.Concat(docPages(), glob("README.md"), glob("examples/*/README.md")) {
+		for _, m := range headingLine.FindAllStringSubmatch(readText(t, page), -1) {
+			headings = append(headings, m[1])
+		}
+	}
+	const pattern = `("## |(block|Blocks|[dh]\.Step|[^a-zA-Z]step|hostsStep|keepaliveStep|guide)\((t, )?")[A-Z0-9][^"]*"`
+	for _, match := range gitGrep(t, pattern, "test/e2e/*.go", "test/bench/*.go") {
+		file, _, _ := strings.Cut(match, ":")
+		if heading := strings.TrimPrefix(strings.Split(match, `"`)[1], "## "); !slices.Contains(headings, heading) {
+			t.Errorf("%s reads the section %q, which no page has", file, heading)
 		}
 	}
 }

@@ -47,21 +47,16 @@ array: build netns-tools ## job arrays, against Slurm; needs root
 scale: build ## 50 to 2,000 workers
 	$(GO) run $(BENCH) --plot docs/images/scale.svg
 
-TRACE  ?=
-BEFORE ?=
-OLD    := $(CACHE)/before
+width: POLICY = fair
+width: build ## commands on large inputs; needs root (ONLY=download, array, unchanged, grep or queue)
+	$(GO) run $(BENCH) --pairs $(or $(PAIRS),5) --only '$(ONLY)'
 
-.PHONY: build-before
-build-before:
-ifneq ($(BEFORE),)
-	rm -rf $(OLD) && mkdir -p $(OLD)/src && git archive $(BEFORE) | tar -x -C $(OLD)/src
-	$(GO) -C $(OLD)/src build -o $(OLD)/hearth ./cmd/hearth && rm -r $(OLD)/src
-endif
+TRACE ?=
 
 replay: POLICY = fair
-replay: build build-before ## waits, against EASY backfilling (TRACE=absolute path; BEFORE=revision plots both in .cache/replay.svg)
+replay: build ## waits, against EASY backfilling (TRACE=absolute path)
 	@test -f "$(TRACE)" || { echo "set TRACE to the absolute path of an SWF file; see test/bench/RESULTS.md" >&2; exit 1; }
-	$(GO) run $(BENCH) --trace "$(TRACE)" $(if $(BEFORE),--before $(OLD)/hearth --plot $(CACHE)/replay.svg)
+	$(GO) run $(BENCH) --trace "$(TRACE)"
 
 spark: build netns-tools install-spark ## against Standalone; needs root (ONLY=job, recovery or relaunch)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
@@ -73,14 +68,14 @@ greedy: build netns-tools install-spark ## a query beside hogs; needs root and c
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_ROWS=$(GREEDY_ROWS) \
 		$(SPARK_TEST) -run '^TestGreedy_Benchmark$$/$(ONLY)'
 
-connect: build rig-tools install-spark ## Spark Connect through a master; needs root (ONLY=start or queries)
+connect: build rig-tools install-spark ## Spark Connect through a master; needs root (ONLY=start, queries or width)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestConnect_Benchmark$$/$(ONLY)'
 
 SHARING ?=
 
-history: build install-spark ## the cost of archiving, and a finished job's Spark UI (SHARING=false skips class sharing)
+history: build install-spark ## archiving, and a finished job's Spark UI (ONLY=archiving or ui; SHARING=false skips class sharing)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
-		HEARTH_BENCH_SHARING=$(SHARING) $(SPARK_TEST) -run '^TestHistory_Benchmark$$'
+		HEARTH_BENCH_SHARING=$(SHARING) $(SPARK_TEST) -run '^TestHistory_Benchmark$$/$(ONLY)'
 
 jit: build install-spark ## a five-minute SQL job with Hearth's JIT thresholds and with the JVM's
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestJIT_Benchmark$$'
@@ -88,6 +83,10 @@ jit: build install-spark ## a five-minute SQL job with Hearth's JIT thresholds a
 parallelism: build install-spark ## jobs with no number of partitions, against Standalone (ONLY=rdd, files, shuffle or small)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
 		$(SPARK_TEST) -run '^TestParallelism_Benchmark$$/$(ONLY)'
+
+short: build install-spark ## jobs of a few rows, against Standalone (ONLY=sales, range, rdd, sql or cores)
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
+		$(SPARK_TEST) -run '^TestShort_Benchmark$$/$(ONLY)'
 
 python: build rig-tools install-spark ## --requirements, against a packed and a preinstalled environment
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestPython_Benchmark$$'
@@ -113,13 +112,13 @@ yarn: build install-spark install-yarn ## preemption, against YARN
 	@HEARTH_BENCH_YARN=$(CACHE)/peers/yarn HEARTH_BENCH_SPARK=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
 		$(SPARK_TEST) -run '^TestYARN_Benchmark$$'
 
-busy: build build-before install-spark install-yarn ## Spark jobs that share a cluster (ONLY=small, shuffle, or equal with BEFORE=revision)
+busy: build install-spark install-yarn ## Spark jobs that share a cluster (ONLY=small or shuffle)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_YARN=$(CACHE)/peers/yarn \
-		HEARTH_BENCH_BEFORE=$(if $(BEFORE),$(OLD)/hearth) $(SPARK_TEST) -run '^TestBusy_Benchmark$$/$(ONLY)'
+		$(SPARK_TEST) -run '^TestBusy_Benchmark$$/$(ONLY)'
 
-harm: build build-before install-spark ## jobs beside long tasks (ONLY=one, three, cpu, or uneven or brief with BEFORE=revision)
+harm: build install-spark ## jobs beside long tasks (ONLY=one, three or cpu)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
-		HEARTH_BENCH_BEFORE=$(if $(BEFORE),$(OLD)/hearth) $(SPARK_TEST) -run '^TestHarm_Benchmark$$/$(ONLY)'
+		$(SPARK_TEST) -run '^TestHarm_Benchmark$$/$(ONLY)'
 
 TPCH_SCALE ?= 1
 

@@ -6,6 +6,7 @@
 //   - [Run]: shell tasks against GNU parallel, with xargs as the upper limit.
 //   - [Array]: a job array against Slurm.
 //   - [Scale]: large clusters against a small one, and against fixed limits.
+//   - [Width]: the CPU time of commands on large inputs, against standard tools or a small input.
 //
 // [Replay] needs no cluster. It compares the waits on a job log with EASY backfilling.
 //

@@ -25,9 +25,7 @@ const (
 // ReplayConfig configures Replay.
 type ReplayConfig struct {
 	Rig
-	Trace  string // path of an SWF file; gzipped if it ends in .gz
-	Before string // optional path of an older hearth binary
-	Plot   string // optional path of the SVG plot
+	Trace string // path of an SWF file; gzipped if it ends in .gz
 }
 
 // windowSeries is one measurement of every window.
@@ -44,29 +42,17 @@ func Replay(ctx context.Context, conf ReplayConfig) (*Report, error) {
 	if err != nil {
 		return nil, fmt.Errorf("trace %q: %w", conf.Trace, err)
 	}
-	var before []windowSeries
-	if conf.Before != "" {
-		if before, err = conf.measure(ctx, conf.Before, jobs); err != nil {
-			return nil, err
-		}
-	}
-	after, err := conf.measure(ctx, conf.Exe, jobs)
+	series, err := conf.measure(ctx, jobs)
 	if err != nil {
 		return nil, err
 	}
 	report := NewReport("replay")
-	for _, s := range before {
-		report.Figure("before: "+s.title, "", s.values)
-	}
-	for _, s := range after {
+	for _, s := range series {
 		report.Figure(s.title, "", s.values)
 	}
 	report.Note("Each run is a window of %d jobs on %d workers of %d cores, at a load of %v.",
 		windowJobs, replayWorkers, replayWorkerCores, windowLoad)
-	if conf.Plot != "" {
-		err = os.WriteFile(conf.Plot, plotReplay(before, after), 0o644)
-	}
-	return report, err
+	return report, nil
 }
 
 // readSWF returns the jobs that ran for at least minRunSeconds.
@@ -122,16 +108,16 @@ func cutWindow(all []traceJob, n int) []traceJob {
 	return jobs
 }
 
-func (c ReplayConfig) measure(ctx context.Context, exe string, all []traceJob) ([]windowSeries, error) {
+func (c ReplayConfig) measure(ctx context.Context, all []traceJob) ([]windowSeries, error) {
 	var mean, longest, lost []float64
 	for n := range windows {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		jobs := cutWindow(all, n)
-		got, err := c.simulate(exe, jobs)
+		got, err := c.simulate(jobs)
 		if err != nil {
-			return nil, fmt.Errorf("%s: window %d: %w", exe, n+1, err)
+			return nil, fmt.Errorf("window %d: %w", n+1, err)
 		}
 		reference, easyMean := easyWaits(jobs, replayCores), 0.0
 		for _, w := range reference {
@@ -140,7 +126,7 @@ func (c ReplayConfig) measure(ctx context.Context, exe string, all []traceJob) (
 		mean = append(mean, got.Waits.MeanMs/1000/easyMean)
 		longest = append(longest, got.Waits.MaxMs/1000/slices.Max(reference))
 		lost = append(lost, 100*got.WorkLost)
-		c.progress("%s: window %d: mean wait %.2f, longest wait %.2f, work lost %.1f %%", exe, n+1, mean[n], longest[n], lost[n])
+		c.progress("window %d: mean wait %.2f, longest wait %.2f, work lost %.1f %%", n+1, mean[n], longest[n], lost[n])
 	}
 	return []windowSeries{
 		{"Mean wait, relative to EASY", mean},
@@ -161,12 +147,12 @@ type replayOutput struct {
 }
 
 // simulate fails unless every job finishes.
-func (c ReplayConfig) simulate(exe string, jobs []traceJob) (out replayOutput, err error) {
+func (c ReplayConfig) simulate(jobs []traceJob) (out replayOutput, err error) {
 	var swf, stderr bytes.Buffer
 	for i, j := range jobs {
 		fmt.Fprintf(&swf, "%d %d -1 %d %d -1 -1 -1 -1 -1 1 %d -1 -1 -1 -1 -1 -1\n", i+1, j.submit, j.run, j.cores, j.user)
 	}
-	argv := []string{exe, "operator", "simulate", "-", "-o", "json", "--workers", fmt.Sprintf("%dx%d", replayWorkers, replayWorkerCores)}
+	argv := []string{c.Exe, "operator", "simulate", "-", "-o", "json", "--workers", fmt.Sprintf("%dx%d", replayWorkers, replayWorkerCores)}
 	if c.Policy != "" {
 		argv = append(argv, "--set", "policy="+c.Policy)
 	}

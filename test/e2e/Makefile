@@ -57,7 +57,6 @@ upgrade: newer $(patsubst %,$(PREVIOUS)/%/hearth,$(sort $(UPGRADE_FROM) $(STORED
 	$(E2E_TEST) -v $(call run,^TestUpgrade_)
 
 VM       := $(CACHE)/vm
-VM_TESTS := ^TestSystemd
 CGROUP   ?= v2
 CGROUP_V1 = 'systemd.unified_cgroup_hierarchy=0 systemd.legacy_systemd_cgroup_controller=1'
 
@@ -97,19 +96,29 @@ ansible: ansible-lint ansible-inputs ## run the playbook on hosts with systemd a
 	HEARTH_E2E_SPARK=$(ANSIBLE_SECOND_SPARK) $(ANSIBLE_TEST) $(call run,^TestAnsible_)
 
 # Every test installs the deb, so the VM gets it uncompressed: xz can take over a minute on an emulated CPU.
-vm: $(VM)/root.ext4 ansible-inputs ## test the deb and the playbook under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
+.PHONY: vm-payload
+vm-payload: $(VM)/root.ext4 vm-tools
 	@$(MAKE) -C deploy package PACKAGES_FOR=amd64 WHEELS_FOR= PACKAGE_DIR=$(VM)/dist >/dev/null
-	@mkdir -p $(VM)/payload && cp docs/operators/install.md docs/operators/uninstall.md $(VM)/payload
+	@mkdir -p $(VM)/payload && cp docs/operators/install.md docs/operators/certificates.md $(VM)/payload
 	@cd $(VM)/dist; dpkg-deb --ctrl-tarfile *.deb >control.tar; dpkg-deb --fsys-tarfile *.deb >data.tar; \
 		echo 2.0 >debian-binary; ar rc plain debian-binary control.tar data.tar; mv plain $(VM)/payload/hearth.deb
-	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e/system && \
-		echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
+
+# $(call vm_test,REGEXP) boots the VM and runs these tests in it, or those of RUN.
+vm_test = GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e/system && \
+	echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(1))' " >$(VM)/payload/main && \
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload $(if $(filter v1,$(CGROUP)),$(CGROUP_V1))
+
+vm-short: vm-payload ## test cgroup v2, a hardened unit and needrestart in QEMU, as make check-all does; needs root
+	$(call vm_test,^TestSystemd_RealHost)
+
+vm: vm-payload ansible-inputs ## test the deb and the playbook under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
+	$(call vm_test,^TestSystemd)
 	HEARTH_E2E_VM=$(VM) $(ANSIBLE_TEST) $(call run,^TestAnsibleVM_)
 
 .PHONY: spark-tools
 spark-tools: rig-tools java-tools
 	@$(call need,tmux,tmux)
+	@PATH=$$PATH:/usr/sbin; $(call want,krb5kdc kadmin.local kinit faketime,krb5-kdc krb5-admin-server krb5-user faketime)
 	@ls /usr/lib/postgresql/*/bin/initdb /usr/share/java/postgresql.jar >/dev/null 2>&1 || $(call want,PostgreSQL,postgresql libpostgresql-jdbc-java)
 
 spark: build spark-tools ## test with real Spark; deployments need root (SPARK_VERSIONS=list, RUN=regexp)

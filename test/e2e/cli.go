@@ -86,7 +86,8 @@ func CleanEnv(extra ...string) []string {
 			env = append(env, kv)
 		}
 	}
-	return append(append(env, "XDG_CONFIG_HOME=/nonexistent"), extra...)
+	// Even root cannot create this directory, as the go command would for its telemetry.
+	return append(append(env, "XDG_CONFIG_HOME=/proc/nonexistent"), extra...)
 }
 
 // Command is a running CLI command.

@@ -68,7 +68,7 @@ func (c *Cluster) RecoverQuorum(t *testing.T) []*Node {
 	lost, dataDir := c.Others(survivor), c.DataDir(survivor)
 	KillMasters(t, lost)
 	step := func(heading string) Result {
-		return c.Shell(t, t.TempDir(), strings.ReplaceAll(RunbookStep(t, "lost-quorum", heading), "/var/lib/hearth-master", dataDir))
+		return c.Shell(t, t.TempDir(), strings.ReplaceAll(RunbookStep(t, "backup", heading), "/var/lib/hearth-master", dataDir))
 	}
 	Hearth(t, "operator", "recover", "--data-dir", dataDir, "--yes").WantCode(t, 4).WantStderr(t, "stop it first")
 	survivor.Proc.Signal(t, syscall.SIGTERM)

@@ -160,18 +160,21 @@ func WantNoOutage(t *testing.T, rec *history.Recorder) {
 	}
 }
 
-// DocBlocks returns the fenced code blocks of the given language in one Markdown section.
+// DocBlocks returns the fenced code blocks of the given language in one Markdown section, including its subsections.
+// A heading such as "## Run" also names "### Run", and the page must have it exactly once.
 func DocBlocks(t *testing.T, path, heading, language string) []string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, found := strings.Cut(string(text), heading+"\n")
-	if !found {
-		t.Fatalf("%s has no section %q", path, heading)
+	found := regexp.MustCompile("(?m)^#*"+regexp.QuoteMeta(heading)+"$").FindAllString(string(text), -1)
+	if len(found) != 1 {
+		t.Fatalf("%s has %d sections %q, want 1", path, len(found), heading)
 	}
-	section, _, _ = strings.Cut(section, "\n## ")
+	_, section, _ := strings.Cut("\n"+string(text), "\n"+found[0]+"\n")
+	level := max(2, strings.Index(found[0], " ")) // the section of the page's title is its introduction
+	section = regexp.MustCompile("\n#{2,"+strconv.Itoa(level)+"} ").Split(section, 2)[0]
 	var out []string
 	for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		out = append(out, m[1])

@@ -398,7 +398,7 @@ func (c *cluster) wantOthersServed() {
 	if _, inHistory := c.master.View().HistoryRecord(c.annsJob); err != nil || len(ended) != 1 || !inHistory {
 		c.t.Errorf("Ann has %d terminated jobs (error %v), want her job; it is in the history: %t", len(ended), err, inHistory)
 	}
-	if _, err := c.ann.client.Rerun(ctx, c.annsJob); err != nil {
+	if _, err := c.ann.client.Rerun(ctx, api.RerunRequest{ID: c.annsJob}); err != nil {
 		c.t.Errorf("Ann's rerun: %v", err)
 	}
 	c.ann.makeRoom()

@@ -102,6 +102,9 @@ func grpcEntries() []entry {
 		{name: "Schedules.ChangeSchedule", kind: changes, request: func(u *user) any {
 			return &pb.ChangeScheduleRequest{Schedule: &pb.ScheduleRef{User: u.name, Name: u.schedule()}, Action: "pause"}
 		}},
+		{name: "Schedules.RunScheduleFor", kind: changes, request: func(u *user) any {
+			return &pb.RunScheduleRequest{Schedule: &pb.ScheduleRef{User: u.name, Name: u.newSchedule()}, Only: true}
+		}},
 		{name: "Schedules.RunSchedule", kind: changes, request: func(u *user) any { return &pb.ScheduleRef{User: u.name, Name: u.newSchedule()} }},
 		{name: "Schedules.Schedules", kind: lists, request: func(*user) any { return &pb.SchedulesRequest{} }},
 		{name: "Schedules.Schedule", kind: reads, request: func(u *user) any { return &pb.ScheduleRef{Name: u.schedule()} }},

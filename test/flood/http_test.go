@@ -59,7 +59,6 @@ func webEntries() []entry {
 
 		{name: "GET /{$}", kind: lists, request: plain},
 		{name: "GET /banner", kind: reads, request: plain},
-		{name: "GET /events", kind: reads, request: plain},
 		{name: "GET /workers", kind: reads, request: allRows},
 		{name: "GET /workers/{id}", kind: findsNothing, request: id("w1")},
 		{name: "GET /jobs", kind: lists, request: allRows},
@@ -68,6 +67,7 @@ func webEntries() []entry {
 		{name: "GET /jobs/{id}/search", kind: reads, request: func(u *user) any {
 			return &httpRequest{ID: u.app(), Query: map[string]string{"q": "error"}}
 		}},
+		{name: "GET /jobs/{id}/slow", kind: reads, request: app},
 		{name: "GET /masters", kind: reads, request: plain},
 		{name: "GET /usage", kind: reads, request: plain},
 		{name: "GET /secrets", kind: reads, request: plain},

@@ -85,6 +85,7 @@ func TestSimCutOff_RevokedTokenReadsNothingAfterFiveMinutes(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
 			cfg.TokensRequired, cfg.Spark.RPC = true, masterd.SparkPort{Open: true, Number: 7077}
+			cfg.SparkProxy = masterd.SparkPort{Open: true, Number: 8090}
 			withConnect(cfg)
 		}
 		c.StartMasters(3)
@@ -103,6 +104,15 @@ func TestSimCutOff_RevokedTokenReadsNothingAfterFiveMinutes(t *testing.T) {
 		}
 		job := resp.Job
 		ref := c.Running(job, 1, time.Minute)[0]
+		submit.RequestID = "submit-spark"
+		spark, err := rpc.ClusterClient(ann.Conn).SubmitJob(ctx, submit, model.JobSpec{
+			Name: "ui", Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: c.Addr("client") + ":7078",
+			Spark: &model.SparkSpec{MainClass: "Main", Identity: "ui", UIURL: "http://" + c.Addr("client") + ":4040"},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		sparkUI := "/proxy/" + string(spark.Job) + "/"
 		c.Agree()
 
 		for _, m := range c.Masters(cut) {
@@ -118,6 +128,9 @@ func TestSimCutOff_RevokedTokenReadsNothingAfterFiveMinutes(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 
+		if status, body := ann.get(sparkUI); status != http.StatusServiceUnavailable || !strings.Contains(body, "cut off") {
+			t.Errorf("the Spark UI: got %d %s, want 503", status, body)
+		}
 		for _, stream := range []api.LogStream{api.LogStdout, api.LogFileList, api.LogFileSummary} {
 			if err := ann.read(ref, stream); !isCutOff(err) {
 				t.Errorf("ann reads %s: got %v, want a master that is cut off", stream, err)

@@ -39,7 +39,9 @@ func (c *Cluster) startFlooder() (stop func()) {
 			spec.Queue = "none"
 			_, _ = c.TrySubmit(cl, spec, loadTimeout) //nolint:contextcheck // as above
 		},
-		func(ctx context.Context, name string) { _, _ = cl.RunSchedule(ctx, api.ScheduleRef{Name: name}) },
+		func(ctx context.Context, name string) {
+			_, _ = cl.RunSchedule(ctx, api.RunScheduleRequest{Schedule: api.ScheduleRef{Name: name}})
+		},
 		func(ctx context.Context, _ string) { _, _ = cl.Jobs(ctx, api.JobsRequest{All: true}) },
 		func(ctx context.Context, _ string) { _, _ = cl.Jobs(ctx, api.JobsRequest{State: model.JobWaiting}) },
 	}

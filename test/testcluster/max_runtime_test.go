@@ -54,8 +54,7 @@ func TestSimMaxRuntime_SurvivesFailover(t *testing.T) {
 	})
 }
 
-// Regression test: the worker treated a max-runtime kill as an ordinary kill, so its output could
-// be cleaned up first.
+// If the worker treated a max-runtime kill as an ordinary kill, it could clean up that output first.
 func TestSimMaxRuntime_OutputRetainedAsFailure(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		work := t.TempDir()

@@ -41,6 +41,7 @@ func Sleepers(name string, n int) model.JobSpec {
 // programs maps commands to simulated processes:
 //
 //	sleep forever | SECONDS   exits 0 after that time, or dies on SIGTERM
+//	chatty SECONDS            is a sleep that prints "started" and "done"
 //	polite                    exits 0 on SIGTERM
 //	lingering SECONDS         dies that long after SIGTERM
 //	deaf | /deaf/bin/java     ignores SIGTERM
@@ -57,6 +58,10 @@ func programs(host func() *simnet.Host, history *observations, log hclog.Logger)
 		case req.Argv[0] == "sleep" && len(req.Argv) == 2:
 			if n, err := strconv.Atoi(req.Argv[1]); err == nil {
 				return sleeper(time.Duration(n) * time.Second)
+			}
+		case req.Argv[0] == "chatty" && len(req.Argv) == 2:
+			if n, err := strconv.Atoi(req.Argv[1]); err == nil {
+				return chatty(req, sleeper(time.Duration(n)*time.Second))
 			}
 		case req.Argv[0] == "polite":
 			return func(term, kill <-chan struct{}) supervisor.Exit {
@@ -213,4 +218,15 @@ func executorConfig(env map[string]string, dir string) (executor.Config, error) 
 		Worker: model.WorkerID(env[supervisor.EnvWorkerID]), Host: "simulated", WorkDir: dir,
 		TLS: tlsconf.Pinned(env[launcher.EnvDriverCert]),
 	}, nil
+}
+
+// chatty prints "started" on stdout, runs p, and prints "done". The other programs have no log files.
+func chatty(req supervisor.StartRequest, p program) program {
+	_ = os.WriteFile(req.Stderr, nil, 0o600) // a test notices the missing log
+	_ = os.WriteFile(req.Stdout, []byte("started\n"), 0o600)
+	return func(term, kill <-chan struct{}) supervisor.Exit {
+		exit := p(term, kill)
+		_ = os.WriteFile(req.Stdout, []byte("started\ndone\n"), 0o600)
+		return exit
+	}
 }

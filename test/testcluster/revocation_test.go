@@ -46,19 +46,19 @@ func TestSimRevocation_ClosesOpenStreams(t *testing.T) {
 			DialContext:     func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
 		}
 		defer transport.CloseIdleConnections()
-		req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+m.HTTPAddr()+"/events", nil)
-		events, err := transport.RoundTrip(req) //nolint:bodyclose // closed below; the linter loses it in the goroutine
-		if err != nil || events.StatusCode != http.StatusOK {
-			t.Fatalf("open the event stream: %v, %v", events, err)
-		}
-		defer events.Body.Close()
+		// The job has no worker, so this request waits for its executor.
+		log := "https://" + m.HTTPAddr() + "/v1/logs/" + string(app.Job) + "/0/stdout?follow=true"
+		req, _ := http.NewRequestWithContext(ctx, http.MethodGet, log, nil)
 		closed := make(chan string)
 		go func() {
 			_, _ = rpc.ClusterClient(conn).WaitJob(ctx, api.WaitJobRequest{Job: app.Job, After: app.Index + 1000})
 			closed <- "gRPC"
 		}()
 		go func() {
-			_, _ = io.Copy(io.Discard, events.Body)
+			if resp, err := transport.RoundTrip(req); err == nil {
+				_, _ = io.Copy(io.Discard, resp.Body)
+				_ = resp.Body.Close()
+			}
 			closed <- "HTTP"
 		}()
 

@@ -223,7 +223,7 @@
     disk: resource("disk_mib", bytes),
     timeline: (d) => (d.rows.length ? timeline(d) : null),
   };
-  const plots = new Map();
+  const plots = new Map(), drawn = new Map(); // by box; drawn has the JSON
 
   function draw(box) {
     const source = document.querySelector(`[data-live="${box.dataset.source}"]`);
@@ -231,11 +231,13 @@
     const { left, top } = plots.get(box)?.cursor ?? { left: -1, top: -1 };
     plots.get(box)?.destroy();
     plots.delete(box);
+    drawn.set(box, source.dataset.json);
     box.closest("[data-drawn]").hidden = !chart;
     if (!chart) return;
     const note = box.parentElement.querySelector("output");
     const show = (text) => {
-      note.textContent = text || chart.summary;
+      const isSelected = getSelection().containsNode(note, true) && !getSelection().isCollapsed;
+      if (!isSelected) note.textContent = text || chart.summary;
       note.classList.toggle("pointed", !!text);
     };
     show("");
@@ -254,7 +256,9 @@
   }
 
   const drawAll = () => document.querySelectorAll("[data-chart]").forEach(draw);
-  document.addEventListener("hearth:updated", drawAll);
+  document.addEventListener("hearth:updated", () => document.querySelectorAll("[data-chart]").forEach((box) => {
+    if (drawn.get(box) !== document.querySelector(`[data-live="${box.dataset.source}"]`).dataset.json) draw(box);
+  }));
   addEventListener("resize", drawAll);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", drawAll);
   drawAll();

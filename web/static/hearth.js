@@ -1,35 +1,118 @@
-// Live updates. On each server-sent change event, refetch the page and replace the parts that
-// differ. Falls back to polling if the event stream is unavailable.
+// Live updates. A visible page fetches itself again, and idiomorph updates each [data-live] element in place.
+//
+// Pages poll, and hold no connection in between. A browser opens only six connections to a host, so a stream for
+// each tab would block the seventh.
 "use strict";
 
 (function () {
-  const minGap = 1000; // minimum ms between refreshes
-  const pollInterval = 5000; // also keeps displayed ages current
+  // All times are in ms. The pause between two refreshes grows with their duration, which relieves a busy master.
+  const shortestPause = 1000, longestPause = 5000, pauseFactor = 10;
+  const staleAfter = 5000, requestTimeout = 30000;
   // A log, an error or a costly page is not fetched again, so only its banner is refreshed.
   const still = !!document.querySelector("[data-log], [data-still]") && !document.querySelector("main [data-live]");
-  let refreshing = false, wanted = false, last = Date.now(), source = null;
+  let updatedAt = new Date();
 
-  // Say why the page is not current, or with "" that it is again.
-  function status(problem) {
-    document.querySelector("[data-offline]").textContent = problem;
-    document.body.classList.toggle("stale", problem !== "");
+  const get = (url, headers) => fetch(url, { headers, cache: "no-store", signal: AbortSignal.timeout(requestTimeout) });
+  const getLog = (url, offset, limit) => get(`${url}?offset=${offset}&limit=${limit}`, { "Hearth-Log-Escape": "1" });
+  const isRefusal = (response) => response.status === 401 || response.status === 403;
+
+  // Calls step while the tab is visible, first after pause, and then after the pause that step returns.
+  async function repeat(pause, step) {
+    for (;;) {
+      await new Promise((done) => {
+        const timer = setTimeout(wake, pause);
+        function wake() {
+          if (document.hidden) return;
+          clearTimeout(timer);
+          document.removeEventListener("visibilitychange", wake);
+          done();
+        }
+        document.addEventListener("visibilitychange", wake);
+      });
+      pause = await step();
+    }
   }
 
-  // Highlight new and changed rows.
-  function flash(before, after) {
-    const old = new Map();
-    for (const row of before.querySelectorAll("tr[id]")) old.set(row.id, row.dataset.v);
-    if (old.size === 0) return;
-    for (const row of after.querySelectorAll("tr[id]")) {
-      if (old.get(row.id) !== row.dataset.v) row.classList.add("changed");
+  // Writing the same text again would drop a selection, and make a screen reader repeat it.
+  function setText(element, text) {
+    if (element.textContent !== text) element.textContent = text;
+  }
+
+  function hasSelection(element) { return !getSelection().isCollapsed && getSelection().containsNode(element, true); }
+
+  // Say why the page is not current, or with "" that it is. Unlike disabled, aria-disabled leaves a button its focus.
+  function setStale(cause) {
+    const since = updatedAt.toISOString().slice(0, 19).replace("T", " ");
+    setText(document.querySelector("[data-offline]"), cause && `This page has not been updated since ${since} UTC, because ${cause}.`);
+    document.body.classList.toggle("stale", cause !== "");
+    for (const button of document.querySelectorAll('main form[method="post"] button')) button.ariaDisabled = cause ? "true" : null;
+  }
+
+  function causeOf(status) {
+    if (status === 403) return "you may no longer see it";
+    if (status === 404) return "what it shows no longer exists";
+    if (status === 429) return "the master is busy";
+    return `the master responds with the error ${status}`;
+  }
+
+  async function refresh() {
+    const began = performance.now(), silence = "the master does not respond";
+    const overdue = setTimeout(setStale, staleAfter, silence);
+    try {
+      const response = await get(still ? "/banner" : location.href, { Accept: "text/html" });
+      const text = await response.text();
+      if (response.status === 401) location.reload(); // shows the login form
+      if (response.ok) {
+        update(new DOMParser().parseFromString(text, "text/html"));
+        updatedAt = new Date();
+      }
+      setStale(response.ok ? "" : causeOf(response.status));
+      if (!response.ok) return longestPause;
+    } catch (e) {
+      setStale(e.name === "TimeoutError" ? silence : "the master is unreachable");
+    } finally {
+      clearTimeout(overdue);
     }
+    return still ? longestPause : Math.min(longestPause, Math.max(shortestPause, pauseFactor * (performance.now() - began)));
+  }
+
+  function update(next) {
+    const selection = getSelection(), focused = document.activeElement;
+    const endsOf = (s) => [s.anchorNode, s.anchorOffset, s.focusNode, s.focusOffset];
+    const ends = selection.isCollapsed ? [] : endsOf(selection);
+    const callbacks = {
+      beforeNodeMorphed(old, fresh) {
+        if (old.nodeType === Node.TEXT_NODE) return !ends.includes(old); // such as a selected age
+        // This script fills in an element with data-keep, which stays until the server gives it another key.
+        return !old.dataset?.keep || old.dataset.keep !== fresh.dataset.keep;
+      },
+      beforeAttributeUpdated: (name, element) => name !== "open" && !(name === "class" && element.matches(".log")),
+    };
+    for (const part of document.querySelectorAll("[data-live]")) {
+      const fresh = next.querySelector(`[data-live="${part.dataset.live}"]`);
+      if (!fresh || beingRead(part)) continue;
+      const versions = new Map([...part.querySelectorAll("tr[data-v]")].map((row) => [row.id, row.dataset.v]));
+      Idiomorph.morph(part, fresh, { callbacks });
+      if (versions.size > 0) part.querySelectorAll("tr[data-v]").forEach((row) => versions.get(row.id) === row.dataset.v || flash(row));
+    }
+    // A row that moves within its list keeps its nodes, but the browser takes the focus and the selection from them.
+    if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });
+    const moved = ends.some((end, i) => end !== endsOf(selection)[i]);
+    const holds = (node, offset) => node.isConnected && offset <= (node.length ?? node.childNodes.length);
+    if (moved && holds(ends[0], ends[1]) && holds(ends[2], ends[3])) selection.setBaseAndExtent(...ends);
+    if (!still) document.title = next.title;
+    document.dispatchEvent(new Event("hearth:updated"));
+  }
+
+  // Highlight a new or changed row.
+  function flash(row) {
+    if (matchMedia("(prefers-reduced-motion: reduce)").matches) return;
+    row.animate({ backgroundColor: getComputedStyle(row).getPropertyValue("--flash"), offset: 0 }, { duration: 2000, easing: "ease-out" });
   }
 
   // Reports whether the reader has scrolled up in the end of a log within part, or selected some of it.
   function beingRead(part) {
-    const selection = getSelection();
-    return [...part.querySelectorAll("[data-tail] pre")].some((pre) =>
-      scrolledUp(pre) || (!selection.isCollapsed && selection.containsNode(pre, true)));
+    return [...part.querySelectorAll("[data-tail] pre")].some((pre) => scrolledUp(pre) || hasSelection(pre));
   }
 
   // Being away from the end is not enough, because a narrower window also moves the end out of view.
@@ -42,127 +125,72 @@
 
   function atEnd(pre) { return pre.scrollTop + pre.clientHeight >= pre.scrollHeight - 20; }
 
-  function adopt(text) {
-    const next = new DOMParser().parseFromString(text, "text/html");
-    for (const part of document.querySelectorAll("[data-live]")) {
-      const now = next.querySelector('[data-live="' + part.dataset.live + '"]');
-      if (!now || now.outerHTML === part.dataset.was || beingRead(part)) continue;
-      const was = now.outerHTML;
-      flash(part, now);
-      const fresh = document.importNode(now, true);
-      fresh.dataset.was = was;
-      const unfolded = part.querySelector("details[open]") && fresh.querySelector("details");
-      if (unfolded) unfolded.open = true;
-      part.replaceWith(fresh);
-    }
-    if (!still) document.title = next.title;
-    document.dispatchEvent(new Event("hearth:updated"));
-  }
-
-  async function refresh() {
-    if (document.hidden) { wanted = true; return; }
-    if (refreshing) { wanted = true; return; }
-    refreshing = true;
-    wanted = false;
-    await new Promise((done) => setTimeout(done, Math.max(0, last + minGap - Date.now())));
-    try {
-      const response = await fetch(still ? "/banner" : location.href, { headers: { Accept: "text/html" }, cache: "no-store" });
-      if (response.status === 401) { location.reload(); return; }
-      if (response.ok) {
-        adopt(await response.text());
-        status("");
-      }
-    } catch (e) {
-      status(`The master is unreachable. This page was last updated at ${new Date(last).toISOString().slice(11, 19)} UTC.`);
-    }
-    if (!document.body.classList.contains("stale")) last = Date.now();
-    refreshing = false;
-    if (wanted) refresh();
-  }
-
-  function follow() {
-    source = new EventSource("/events");
-    let first = true;
-    source.addEventListener("change", () => {
-      if (first) { first = false; if (Date.now() - last < minGap) return; }
-      refresh();
-    });
-    source.addEventListener("error", () => {
-      refresh();
-      if (source.readyState === EventSource.CLOSED) setTimeout(follow, 4 * pollInterval); // rejected at the stream limit
-    });
-  }
-
-  // Poll for new log output and append it.
-  function tail(box) {
-    const keep = 512 * 1024, pre = document.querySelector("[data-log]"), range = document.querySelector("[data-range]");
-    let next = Number(box.dataset.next), busy = false;
-    pre.scrollTop = pre.scrollHeight;
-    setInterval(async () => {
-      if (!box.checked || busy || document.hidden) return;
-      busy = true;
+  // Append new output to a log's page. Old output goes only while nobody reads it, unless the page grows far too large.
+  function followLog(box) {
+    const keep = 512 * 1024, pre = document.querySelector("[data-log]"), problem = document.querySelector("[data-problem]");
+    let next = Number(box.dataset.next);
+    scrollToEnd(pre);
+    repeat(1000, async () => {
+      if (!box.checked || pre.textContent.length > 8 * keep && (hasSelection(pre) || !atEnd(pre))) return 1000;
       try {
-        const response = await fetch(box.dataset.follow + "?offset=" + next + "&limit=262144",
-          { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
-        const after = Number(response.headers.get("Hearth-Log-Next"));
+        const response = await getLog(box.dataset.follow, next, keep / 2);
+        const text = await response.text(), after = Number(response.headers.get("Hearth-Log-Next"));
         if (response.ok && after > next) {
-          const following = atEnd(pre);
-          const text = pre.textContent + (await response.text());
-          pre.textContent = text.length > keep ? text.slice(-keep) : text;
+          const following = atEnd(pre) && !hasSelection(pre);
+          pre.append(text);
           next = after;
-          if (range) range.textContent = "up to byte " + next.toLocaleString("en");
-          const empty = document.querySelector("[data-empty]");
-          if (empty) empty.remove();
-          if (following) pre.scrollTop = pre.scrollHeight;
+          setText(document.querySelector("[data-range]"), "up to byte " + next.toLocaleString("en"));
+          document.querySelector("[data-empty]")?.remove();
+          if (following) {
+            for (let size = pre.textContent.length; size > keep && pre.childNodes.length > 1; pre.firstChild.remove()) size -= pre.firstChild.length;
+            scrollToEnd(pre);
+          }
         }
-        document.querySelector("[data-problem]").textContent = response.ok ? "" : "Cannot read new output.";
+        setText(problem, response.ok ? "" : "Cannot read new output.");
       } catch (e) {
-        document.querySelector("[data-problem]").textContent = "Cannot read new output: the master is unreachable.";
+        setText(problem, "Cannot read new output: the master is unreachable.");
       }
-      busy = false;
-    }, 1000);
+      return 1000;
+    });
   }
 
   // Keep the end of the log on a job's page current. One small read is in flight at a time, however often the
   // page refreshes. The log of a process that has exited is read once.
-  async function showLogEnds() {
+  function showLogEnds(part) {
     const interval = 2000, afterError = 15000;
-    const currentPart = () => document.querySelector('[data-live="log"]');
-    currentPart().dataset.was = currentPart().outerHTML; // so that adopt keeps the text
     addEventListener("resize", () => {
-      if (!beingRead(currentPart())) currentPart().querySelectorAll("pre").forEach(scrollToEnd);
+      if (!beingRead(part)) part.querySelectorAll("pre").forEach(scrollToEnd);
     });
-    for (;;) {
-      const part = currentPart(), paused = beingRead(part);
-      let pause = interval;
-      part.classList.toggle("paused", paused);
-      for (const stream of paused || document.hidden ? [] : part.querySelectorAll("[data-tail]:not([data-done])")) {
+    repeat(0, async () => {
+      if (part.classList.toggle("paused", beingRead(part))) return interval;
+      for (const stream of part.querySelectorAll("[data-tail]:not([data-done])")) {
         const problem = await readLogEnd(part, stream);
-        part.querySelector("[data-problem]").textContent = problem;
-        if (problem) { pause = afterError; break; }
+        if (!stream.isConnected) break;
+        setText(part.querySelector("[data-problem]"), problem);
+        if (problem) return afterError;
       }
-      await new Promise((done) => setTimeout(done, pause));
-    }
+      return interval;
+    });
   }
 
   // Replace the text of one stream. Returns why that failed, or "".
   async function readLogEnd(part, stream) {
-    const bytes = 8192, pre = stream.querySelector("pre");
+    const bytes = 8192, url = stream.dataset.tail, exited = !!part.querySelector("[data-exited]");
     let response, text;
     try {
-      response = await fetch(stream.dataset.tail + "?offset=-" + bytes + "&limit=" + bytes,
-        { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
+      response = await getLog(url, -bytes, bytes);
       const isError = response.headers.get("Content-Type") === "application/json";
       text = isError ? (await response.json()).error.message : await response.text();
     } catch (e) {
       return "Cannot read the log: the master is unreachable.";
     }
-    if (response.status === 401 || response.status === 403) { // each refusal is audited
+    if (!stream.isConnected || stream.dataset.tail !== url) return ""; // the page now shows another process
+    if (isRefusal(response)) { // each refusal is audited
       for (const each of part.querySelectorAll("[data-tail]")) each.dataset.done = "";
     }
     if (!response.ok) return "Cannot read the log: " + text;
     if (beingRead(part)) return "";
-    const end = response.headers.get("Hearth-Log-Next");
+    const end = response.headers.get("Hearth-Log-Next"), pre = stream.querySelector("pre");
     if (end !== stream.dataset.end) {
       const cutOffLine = Number(end) > bytes ? /^.*\n(?=.)/ : /^/;
       pre.textContent = text.replace(cutOffLine, "");
@@ -170,45 +198,44 @@
       stream.hidden = text === "";
       scrollToEnd(pre);
     }
-    if ("exited" in stream.dataset) stream.dataset.done = "";
+    if (exited) stream.dataset.done = "";
     const empty = part.querySelector("[data-empty]");
     empty.hidden = part.querySelector("[data-tail]:not([hidden])") !== null;
-    if (!part.querySelector("[data-tail]:not([data-end])")) empty.textContent = empty.dataset.empty;
+    if (!part.querySelector("[data-tail]:not([data-end])")) {
+      setText(empty, response.headers.get("Hearth-Log-Missing") ?? (exited ? "No output." : "No output yet."));
+    }
     return "";
   }
 
   // Keep the progress on a job's page current. Like the log, it comes from a worker, which must not delay the page.
-  async function showProgress() {
-    const currentPart = () => document.querySelector('[data-live="progress"]');
-    currentPart().dataset.was = currentPart().outerHTML; // so that adopt keeps the text
-    for (;;) {
-      const part = currentPart();
-      if (part.dataset.source && !document.hidden) {
-        try {
-          const response = await fetch(part.dataset.source + "?limit=1024", { cache: "no-store" });
-          if (response.status === 401 || response.status === 403) delete part.dataset.source; // each refusal is audited
-          const line = response.ok ? await response.text() : "";
-          part.textContent = line && "Progress: " + line;
-        } catch (e) {
-          part.textContent = ""; // refresh reports the unreachable master
-        }
+  function showProgress(part) {
+    repeat(0, async () => {
+      const url = part.dataset.source;
+      if (!url) return 2000;
+      let line = "";
+      try {
+        const response = await get(url + "?limit=1024");
+        if (response.ok) line = await response.text();
+        if (isRefusal(response)) delete part.dataset.source; // each refusal is audited
+      } catch (e) {
+        // refresh reports the unreachable master
       }
-      await new Promise((done) => setTimeout(done, 2000));
-    }
+      if (!hasSelection(part)) setText(part, line && part.dataset.source === url ? "Progress: " + line : "");
+      return 2000;
+    });
   }
 
   document.addEventListener("submit", (event) => {
     const question = event.target.dataset.confirm;
-    if (question && !confirm(question)) event.preventDefault();
+    if (event.target.querySelector("[aria-disabled]") || (question && !confirm(question))) event.preventDefault();
+  });
+  // After Back, the browser may show this page as it was left, with a filter that belongs to the next one.
+  addEventListener("pageshow", (event) => {
+    if (event.persisted) document.querySelectorAll("form.filter").forEach((form) => form.reset());
   });
 
-  const box = document.querySelector("[data-follow]");
-  if (box) tail(box);
-  if (!document.querySelector("[data-live]")) return;
-  if (still) { setInterval(refresh, pollInterval); return; }
-  follow();
-  if (document.querySelector('[data-live="log"]')) showLogEnds();
-  if (document.querySelector('[data-live="progress"]')) showProgress();
-  setInterval(refresh, pollInterval);
-  document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
+  document.querySelectorAll("[data-follow]").forEach(followLog);
+  document.querySelectorAll('[data-live="log"]').forEach(showLogEnds);
+  document.querySelectorAll('[data-live="progress"]').forEach(showProgress);
+  if (document.querySelector("[data-live]")) repeat(still ? longestPause : shortestPause, refresh);
 })();

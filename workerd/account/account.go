@@ -25,7 +25,7 @@ import (
 // TraverseMode lets the account traverse a root-owned directory but not list or modify it.
 const TraverseMode fs.FileMode = 0o711
 
-// Account is a user as which a root worker runs processes (docs/operators/accounts.md). A nil *Account
+// Account is a user as which a root worker runs processes (docs/operators/users.md). A nil *Account
 // means the worker's own user. It is immutable.
 type Account struct {
 	Name, Home string

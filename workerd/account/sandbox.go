@@ -27,7 +27,7 @@ func probeMounts(mounts shim.Mounts) error {
 	return supervisor.WithMounts(mounts, func() error { return nil })
 }
 
-// EnableSandbox gives executors and drivers as much of the sandbox (docs/operators/accounts.md) as the host allows, and
+// EnableSandbox gives executors and drivers as much of the sandbox (docs/operators/users.md) as the host allows, and
 // returns the reason if that is not all. It must be called before the first launch.
 func (a *Accounts) EnableSandbox() error {
 	if a == nil {

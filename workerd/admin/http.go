@@ -28,7 +28,7 @@ import (
 
 const (
 	httpHeaderTimeout = 5 * time.Second
-	httpTimeout       = 30 * time.Second // to read a request, and to write a response or a chunk of a log
+	httpTimeout       = 30 * time.Second // to read a request, and to write any response but a log
 	httpShare         = 32               // connections to the port may use 1/32 of the limit on open files
 	httpIdleTimeout   = time.Minute
 	maxHTTPHeader     = 16 << 10
@@ -276,12 +276,10 @@ func (w *HTTPServer) readLog(rw http.ResponseWriter, r *http.Request) {
 	rw.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	rw.Header().Set("X-Content-Type-Options", "nosniff")
 	flush := http.NewResponseController(rw)
-	extend := func() { _ = flush.SetWriteDeadline(time.Now().Add(httpTimeout)) } // test recorders have none
-	defer extend()
+	_ = flush.SetWriteDeadline(time.Time{}) // the reader may be a pager; test recorders have no deadline
 	begun := false
 	err = w.logs.Read(r.Context(), req, func(c api.LogChunk) error {
 		begun = true
-		extend()
 		if _, err := rw.Write(c.Data); err != nil {
 			return err
 		}

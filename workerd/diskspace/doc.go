@@ -1,5 +1,5 @@
 // Package diskspace keeps a worker's volumes from filling up, and frees one that is full
-// (docs/operators/full-disk.md).
+// (docs/operators/diagnose.md).
 //
 // Cleaner runs the routine removals of packages workdir, usertmp, python and purge (cleaner.go). On a
 // full volume it removes what terminated executors have left (leftovers.go), decides who has filled

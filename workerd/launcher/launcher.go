@@ -92,6 +92,9 @@ func (c command) preamble(lr *wire.LaunchRequest) string {
 		shown = []string{model.EnvJobIndex + "=" + strconv.Itoa(lr.Index)}
 	}
 	lines := []string{header(c.argv, shown...)}
+	if seesAllGPUs(lr) {
+		lines = append(lines, warningLine(allGPUsWarning))
+	}
 	for _, w := range c.warnings {
 		lines = append(lines, warningLine(w))
 	}
@@ -247,7 +250,7 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 	}
 	if !lr.Spec.UsesSpark() {
 		env["OMP_NUM_THREADS"] = strconv.Itoa(lr.Cores) // Spark sets it for each task
-		l.selectGPUs(env, lr)
+		l.selectGPUs(env, lr, c.inherited)
 		// Python buffers output to a file, and loses it when it is killed. Spark sets this for its own.
 		env["PYTHONUNBUFFERED"] = "1"
 	}
@@ -260,7 +263,7 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 		}
 	}
 	if lr.Spec.UsesSpark() { // last, because spark-submit forwards the variables of the submitter's host
-		l.selectGPUs(env, lr)
+		l.selectGPUs(env, lr, c.inherited)
 	}
 	env[supervisor.EnvWorkerID] = string(l.Worker)
 	if lr.Spec.Kind == model.KindDriver {

@@ -41,7 +41,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	}
 	dir := filepath.Join(w.Path(), string(app1), "3")
 	want := []string{
-		"CUDA_VISIBLE_DEVICES=0,1", "EMPTY=", "GPU_DEVICE_ORDINAL=0,1",
+		"CUDA_DEVICE_ORDER=PCI_BUS_ID", "CUDA_VISIBLE_DEVICES=0,1", "EMPTY=", "GPU_DEVICE_ORDINAL=0,1",
 		"HEARTH_APP_ID=" + string(app1), "HEARTH_CORES=2", "HEARTH_DRIVER_ADDR=d:9", "HEARTH_EXECUTOR_ID=3",
 		"HEARTH_JOB_ID=driver-1",
 		"HEARTH_LOCAL_DIRS=" + filepath.Join(w.Path(), string(app1), "scratch"),
@@ -97,7 +97,7 @@ func TestLauncher_AllocationVariables(t *testing.T) {
 		env, want []string
 	}{
 		{"no GPU allocated", true, model.KindService, nil, []string{
-			"CUDA_VISIBLE_DEVICES=", "GPU_DEVICE_ORDINAL=", "HIP_VISIBLE_DEVICES=", "OMP_NUM_THREADS=2", "PYTHONUNBUFFERED=1",
+			"CUDA_DEVICE_ORDER=PCI_BUS_ID", "CUDA_VISIBLE_DEVICES=", "GPU_DEVICE_ORDINAL=", "HIP_VISIBLE_DEVICES=", "OMP_NUM_THREADS=2", "PYTHONUNBUFFERED=1",
 			"ROCR_VISIBLE_DEVICES=",
 		}},
 		{"no GPU offered", false, model.KindService, nil, []string{"CUDA_VISIBLE_DEVICES=7", "OMP_NUM_THREADS=2", "PYTHONUNBUFFERED=1"}},
@@ -105,12 +105,12 @@ func TestLauncher_AllocationVariables(t *testing.T) {
 			"set by the user", true, model.KindService,
 			[]string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9", "PYTHONUNBUFFERED="},
 			[]string{
-				"CUDA_VISIBLE_DEVICES=3", "GPU_DEVICE_ORDINAL=", "HIP_VISIBLE_DEVICES=", "OMP_NUM_THREADS=9", "PYTHONUNBUFFERED=",
+				"CUDA_DEVICE_ORDER=PCI_BUS_ID", "CUDA_VISIBLE_DEVICES=3", "GPU_DEVICE_ORDINAL=", "HIP_VISIBLE_DEVICES=", "OMP_NUM_THREADS=9", "PYTHONUNBUFFERED=",
 				"ROCR_VISIBLE_DEVICES=",
 			},
 		},
-		{"Spark", true, model.KindSpark, []string{"CUDA_VISIBLE_DEVICES=3"}, []string{
-			"CUDA_VISIBLE_DEVICES=", "GPU_DEVICE_ORDINAL=", "HIP_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=",
+		{"Spark", true, model.KindSpark, []string{"CUDA_VISIBLE_DEVICES=3", "CUDA_DEVICE_ORDER=FASTEST_FIRST"}, []string{
+			"CUDA_DEVICE_ORDER=PCI_BUS_ID", "CUDA_VISIBLE_DEVICES=", "GPU_DEVICE_ORDINAL=", "HIP_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=",
 		}},
 	} {
 		l := &Launcher{Dir: testWorkDir(t), GPUs: tc.gpus}

@@ -39,18 +39,27 @@ func (l *Launcher) PlaceSecrets(
 		env[variable] = filepath.Join(dir, variable)
 	}
 	has := func(name string) bool { _, ok := values[name]; return ok }
-	for target, name := range lr.Spec.RequiredSecrets() {
+	for target, name := range sparkconf.SecretsOfProcess(lr.Spec.Kind, lr.Spec.RequiredSecrets()) {
 		if !has(name) {
 			return fmt.Errorf("the master has sent no secret for %s", target)
 		}
 	}
-	if warning := lr.Spec.SkippedSecretsWarning(has); warning != "" {
+	own := sparkconf.SecretsOfProcess(lr.Spec.Kind, lr.Spec.Secrets)
+	if slices.Contains(lr.Spec.OptionalSecrets, sparkconf.Keytab) && lr.Spec.SparkProperties[sparkconf.Keytab] != "" {
+		delete(own, sparkconf.Keytab) // the job's own path overrides a default
+	}
+	wanted := slices.Collect(maps.Values(own))
+	isNotMissed := func(name string) bool { return has(name) || !slices.Contains(wanted, name) }
+	if warning := lr.Spec.SkippedSecretsWarning(isNotMissed); warning != "" {
 		req.Header += warningLine(warning)
 	}
-	for target, name := range lr.Spec.Secrets {
+	for target, name := range own {
 		value := values[name].Reveal()
 		switch variable, isFile := strings.CutPrefix(target, model.SecretFilePrefix); {
 		case !has(name):
+		case target == sparkconf.Keytab:
+			files = append(files, model.File{Name: target, Mode: 0o400, Data: []byte(value)})
+			props[target] = filepath.Join(dir, target)
 		case isFile:
 			addFile(variable, []byte(value))
 		case !utf8.ValidString(value) || strings.Contains(value, "\x00"):

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/account"
@@ -50,6 +51,11 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 	if err != nil {
 		return command{}, err
 	}
+	usesGCM := slices.Contains([]auth.Mode{auth.GCMV1, auth.GCMV2}, auth.Mode(lr.Spec.Spark.Security))
+	if usesGCM && !launch.HasGCMFix(in.Home) {
+		return command{}, fmt.Errorf("the job uses AES-GCM, with which Spark %s on this worker loses messages "+
+			"(SPARK-56227); upgrade that installation, or choose another with --spark-version", in.Version)
+	}
 	paths := launch.Paths{
 		TempDir:    l.Dir.TempPath(lr.Ref.String(), user),
 		ClassCache: l.caches.path(in, classCache),
@@ -78,7 +84,11 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 		return command{}, err
 	}
 	if l.Spark.ShuffleService && lr.Spec.Kind == model.KindSpark {
-		if err := l.Dir.GrantShuffle(lr.Ref.Job, l.Spark.Node.SecretOf(lr), l.shuffleAccountFor(lr)); err != nil {
+		err := l.Dir.GrantShuffle(lr.Ref.Job, l.Spark.Node.SecretOf(lr), l.shuffleAccountFor(lr))
+		if err == nil && auth.Mode(lr.Spec.Spark.Security) == auth.GCMV2 {
+			err = l.Dir.MarkShuffleGCM(lr.Ref.Job)
+		}
+		if err != nil {
 			return command{}, err
 		}
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/internal/dirtree"
+	"github.com/hearthd/hearth/internal/hang"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/jobfile"
 )
@@ -27,6 +29,10 @@ import (
 const (
 	startupCachesDir = "spark-cds"
 	createTimeout    = 15 * time.Minute
+	// updateCheckInterval is the time between two checks for an update of Java, Python or Spark.
+	updateCheckInterval = time.Minute
+	// updateCheckTimeout keeps a hung mount from blocking the worker's exit.
+	updateCheckTimeout = 10 * time.Second
 )
 
 // The kinds of cache, as the log names them. The class cache is the JVM's file for class data sharing (CDS).
@@ -59,11 +65,41 @@ type cacheBuilder struct {
 	create func(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error)
 }
 
-// CreateStartupCaches creates the caches that do not exist yet, one at a time, and removes outdated
+// KeepStartupCaches creates the caches, and replaces them after an update of the host, until ctx is canceled. A JVM
+// ignores the class cache of another Java or of other jars, so every start would be slow from then on.
+func (l *Launcher) KeepStartupCaches(ctx context.Context, log hclog.Logger) {
+	inputs := func() (text string) {
+		for _, in := range l.Spark.Installed {
+			text += in.CacheInputs()
+		}
+		return text
+	}
+	guard := hang.NewGuard(updateCheckTimeout)
+	built, _ := hang.Call(guard, inputs)
+	l.createMissingCaches(ctx, log)
+	for previous := built; retry.Sleep(ctx, updateCheckInterval) == nil; {
+		current, returned := hang.Call(guard, inputs)
+		settled := returned && current == previous // otherwise an update may not have finished
+		if settled && current != built {
+			l.createMissingCaches(ctx, log)
+			// An installation that is unusable now has lost its caches, and may come back unchanged.
+			isUnusable := func(in *launch.Installation) bool { return in.Check() != nil }
+			if !slices.ContainsFunc(l.Spark.Installed, isUnusable) {
+				built = current
+			}
+		}
+		previous = current
+	}
+}
+
+// createMissingCaches creates the caches that do not exist yet, one at a time, and removes outdated
 // ones. Executors start without a cache until it is ready, or if it cannot be created.
-func (l *Launcher) CreateStartupCaches(ctx context.Context, log hclog.Logger) {
+func (l *Launcher) createMissingCaches(ctx context.Context, log hclog.Logger) {
 	var keep []string
 	for _, in := range l.Spark.Installed {
+		if in.Check() != nil { // the worker no longer offers it
+			continue
+		}
 		for _, b := range []cacheBuilder{
 			{cacheKey{in, bytecodeCache}, in.BytecodeName, in.CreateBytecode},
 			{cacheKey{in, classCache}, in.ClassCacheName, in.CreateClassCache},
@@ -72,6 +108,7 @@ func (l *Launcher) CreateStartupCaches(ctx context.Context, log hclog.Logger) {
 			case ctx.Err() != nil:
 				return
 			case err != nil:
+				l.caches.ready.Delete(b.cacheKey)
 				log.Warn("executors and drivers will start without a "+b.kind, "home", in.Home, "err", err)
 			case path != "":
 				keep = append(keep, filepath.Base(path))

@@ -62,7 +62,7 @@ func RecordInputs(ctx context.Context, work jobfile.Tree, ref model.ExecutorRef)
 	}
 	defer dir.Close()
 	var record []byte
-	w := walker{visit: func(name string, st *unix.Stat_t) bool {
+	w := walker{visit: func(_ *os.File, name string, st *unix.Stat_t) bool {
 		sum := fingerprintOf(name, st)
 		record = append(record, sum[:]...)
 		return true
@@ -80,9 +80,9 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 	}
 	defer dir.Close()
 	in, _ := readInputs(context.Background(), dir) // without the record, nothing is an input
-	w := walker{visit: func(name string, st *unix.Stat_t) bool {
+	w := walker{visit: func(parent *os.File, name string, st *unix.Stat_t) bool {
 		if in.atLaunch[fingerprintOf(name, st)] && in.datasets.rootOf(name) == "" {
-			_ = work.Root().Unlink(path.Join(rel, name))
+			_ = unix.Unlinkat(int(parent.Fd()), path.Base(name), 0)
 		}
 		return true
 	}}
@@ -129,7 +129,7 @@ func readInputs(ctx context.Context, dir *os.File) (inputs, error) {
 	if len(recorded) == 0 {
 		return in, nil
 	}
-	w := walker{visit: func(name string, st *unix.Stat_t) bool {
+	w := walker{visit: func(_ *os.File, name string, st *unix.Stat_t) bool {
 		root := recorded.rootOf(name)
 		if root != "" && !in.has(name, st) {
 			in.datasets[root] = true

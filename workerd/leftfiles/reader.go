@@ -60,7 +60,7 @@ func (r *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	}
 	defer release()
 	if req.Stream == api.LogFile {
-		return r.sendFile(rel, req, send)
+		return r.sendFiles(rel, req, send)
 	}
 	files, unfinished, complete, err := r.list(ctx, rel, req.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -116,7 +116,7 @@ func (r *Reader) list(
 		return nil, nil, false, err
 	}
 	listBytes := 0
-	w := walker{only: only, visit: func(name string, st *unix.Stat_t) bool {
+	w := walker{only: only, visit: func(_ *os.File, name string, st *unix.Stat_t) bool {
 		if in.has(name, st) && !isLeftOutList(name) {
 			return true
 		}
@@ -136,27 +136,68 @@ func (r *Reader) list(
 // versionOf includes the size, because the ctime comes from a coarse clock.
 func versionOf(st *unix.Stat_t) int64 { return st.Ctim.Nano() ^ st.Size }
 
-func (r *Reader) sendFile(rel string, req api.LogRequest, send func(api.LogChunk) error) error {
-	if err := api.CheckFilePath(req.Path); err != nil {
+// sendFiles serves api.LogFile.
+func (r *Reader) sendFiles(rel string, req api.LogRequest, send func(api.LogChunk) error) error {
+	next, err := api.ParseFileList([]byte(req.NextFiles))
+	if err != nil {
+		return fmt.Errorf("%w: the list of next files is malformed", model.ErrInvalid)
+	}
+	offset := max(0, req.Offset)
+	err = r.readFile(rel, req.Path, req.Version, offset, func(data []byte) error {
+		chunk := api.LogChunk{Offset: offset, Data: data}
+		offset += int64(len(data))
+		return send(chunk)
+	})
+	if err != nil || req.Offset != 0 { // a resumed read may have stopped within the next files
 		return err
 	}
-	if isPrivate(req.Path) && !isLeftOutList(req.Path) {
+	var pending []byte
+	var sendErr error
+	flush := func() {
+		if len(pending) > 0 && sendErr == nil {
+			sendErr = send(api.LogChunk{Offset: offset, Data: pending})
+			offset, pending = offset+int64(len(pending)), nil
+		}
+	}
+	for _, f := range next {
+		err := r.readFile(rel, f.Path, f.Version, 0, func(data []byte) error {
+			if len(pending)+len(data) >= api.MaxLogChunk {
+				flush()
+			}
+			pending = append(pending, data...)
+			return sendErr
+		})
+		if err != nil { // the client gets the error when it asks for this file first
+			break
+		}
+		pending = append(pending, api.EndOfNextFile)
+	}
+	flush()
+	return sendErr
+}
+
+// readFile passes a file from offset on to emit, in pieces of at most api.MaxLogChunk bytes. It fails unless the job's
+// owner may read the file, and the file has the given version throughout.
+func (r *Reader) readFile(rel, name string, version, offset int64, emit func([]byte) error) error {
+	if err := api.CheckFilePath(name); err != nil {
+		return err
+	}
+	if isPrivate(name) && !isLeftOutList(name) {
 		return fmt.Errorf("%w: Hearth's own files cannot be downloaded", model.ErrRejected)
 	}
-	dir, err := r.work.Root().OpenDir(path.Join(rel, path.Dir(req.Path)))
+	dir, err := r.work.Root().OpenDir(path.Join(rel, path.Dir(name)))
 	if err != nil {
 		return openError(err)
 	}
 	defer dir.Close()
-	f, err := openOwn(dir, path.Base(req.Path))
+	f, err := openOwn(dir, path.Base(name))
 	if err != nil {
 		return openError(err)
 	}
 	defer f.Close()
-	offset := max(0, req.Offset)
 	for {
 		var st unix.Stat_t
-		if unix.Fstat(int(f.Fd()), &st) != nil || versionOf(&st) != req.Version {
+		if unix.Fstat(int(f.Fd()), &st) != nil || versionOf(&st) != version {
 			return errChanged
 		}
 		if offset >= st.Size {
@@ -166,7 +207,7 @@ func (r *Reader) sendFile(rel string, req api.LogRequest, send func(api.LogChunk
 		if _, err := f.ReadAt(data, offset); err != nil {
 			return err
 		}
-		if err := send(api.LogChunk{Offset: offset, Data: data}); err != nil {
+		if err := emit(data); err != nil {
 			return err
 		}
 		offset += int64(len(data))

@@ -58,11 +58,31 @@ func (p process) shell(script string) {
 
 // read knows the right version of any file, as a job does. It runs a script after each chunk.
 func (p process) read(stream api.LogStream, name, script string) (got string, err error) {
+	return p.request(api.LogRequest{Stream: stream, Path: name}, script)
+}
+
+func (p process) versionOf(name string) int64 {
 	var st unix.Stat_t
 	_ = unix.Stat(filepath.Join(p.dir, name), &st)
-	req := api.LogRequest{Ref: testhost.Ref(0), Stream: stream, Path: name, Version: st.Ctim.Nano() ^ st.Size}
+	return st.Ctim.Nano() ^ st.Size
+}
+
+// withNext returns a request for a file and further files.
+func (p process) withNext(first string, next ...string) api.LogRequest {
+	var list []byte
+	for _, name := range next {
+		list = api.JobFile{Path: name, Version: p.versionOf(name)}.AppendTo(list)
+	}
+	return api.LogRequest{Stream: api.LogFile, Path: first, NextFiles: string(list)}
+}
+
+func (p process) request(req api.LogRequest, script string) (got string, err error) {
+	req.Ref, req.Version = testhost.Ref(0), p.versionOf(req.Path)
 	timeLeft := func(context.Context, model.JobID) (time.Duration, bool) { return p.timeLeft, p.timeLeft > 0 }
 	err = leftfiles.NewReader(p.work, timeLeft, nil).Read(p.Context(), req, func(c api.LogChunk) error {
+		if c.Offset != req.Offset+int64(len(got)) || len(c.Data) > api.MaxLogChunk {
+			p.Errorf("got %d bytes at the offset %d, after %d bytes", len(c.Data), c.Offset, len(got))
+		}
 		got += string(c.Data)
 		p.shell(script)
 		return nil
@@ -214,6 +234,9 @@ func TestRead_ServesOnlyTheJobsRegularFiles(t *testing.T) {
 		if got, err := p.read(api.LogFile, name, ""); got != "" || err == nil {
 			t.Errorf("%q: got %q and the error %v, want only an error", name, got, err)
 		}
+		if got, _ := p.request(p.withNext("own", name, "own"), ""); !strings.HasPrefix("mine\n", got) {
+			t.Errorf("%q as the next file: got %q, want at most the first file", name, got)
+		}
 	}
 	for _, name := range []string{"dir", ".hearth-tls", ".."} {
 		if got, _ := p.read(api.LogFileList, name, ""); got != "" {
@@ -225,6 +248,30 @@ func TestRead_ServesOnlyTheJobsRegularFiles(t *testing.T) {
 	}
 	if got, err := p.read(api.LogFile, "own", "echo more >>own; ln -sf ../outside own"); got != "mine\n" || err == nil {
 		t.Errorf("a change during the read: got %q and the error %v, want the old content and an error", got, err)
+	}
+}
+
+func TestRead_ConfirmsOnlyUnchangedNextFiles(t *testing.T) {
+	p := launch(t, "")
+	p.shell("mkdir d; printf first >a; printf second >d/b; touch empty; head -c 600000 /dev/zero >large")
+	large := strings.Repeat("\x00", 600_000)
+	resumed := p.withNext("a", "d/b")
+	resumed.Offset = 7
+	for _, tc := range []struct {
+		name, want string
+		req        api.LogRequest
+	}{
+		{name: "all", req: p.withNext("a", "empty", "large", "d/b"), want: "first\x01" + large + "\x01second\x01"},
+		{name: "a missing file", req: p.withNext("a", "d/b", "gone", "a"), want: "firstsecond\x01"},
+		{name: "resumed", req: resumed},
+	} {
+		if got, err := p.request(tc.req, ""); got != tc.want || err != nil {
+			t.Errorf("%s: got %d bytes (%.20q) and the error %v, want %d bytes", tc.name, len(got), got, err, len(tc.want))
+		}
+	}
+	got, err := p.request(p.withNext("empty", "large", "a"), "echo more >>large")
+	if got == "" || !strings.HasPrefix(large, got) || err != nil {
+		t.Errorf("a change during the read: got %d bytes and the error %v, want a part of the file and no end", len(got), err)
 	}
 }
 

@@ -61,8 +61,9 @@ func isNoise(name string) bool {
 
 // walker visits the regular files in a process's directory.
 type walker struct {
-	only  string                                  // if set, the one file or directory to visit
-	visit func(name string, st *unix.Stat_t) bool // false ends the walk
+	only string // if set, the one file or directory to visit
+	// visit gets a file's open directory, and its path from the top. It returns false to end the walk.
+	visit func(parent *os.File, name string, st *unix.Stat_t) bool
 
 	unfinished []string // the directories that contain a staging directory, also those above only
 
@@ -130,7 +131,7 @@ func (w *walker) examine(ctx context.Context, parent *os.File, name string) {
 	case st.Mode&unix.S_IFMT == unix.S_IFDIR:
 		w.enter(ctx, parent, name)
 	case st.Mode&unix.S_IFMT == unix.S_IFREG && selected:
-		w.stopped = !w.visit(name, &st)
+		w.stopped = !w.visit(parent, name, &st)
 	}
 }
 

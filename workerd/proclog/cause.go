@@ -41,10 +41,13 @@ func (d Diagnoser) SparkCause(ref model.ExecutorRef, exitCode int) diagnose.Find
 		return diagnose.Finding{}
 	}
 	if model.IsDriver(ref.Job) {
-		_, err := d.Dir.Root().Lstat(filepath.Join(rel, launch.NoExceptionFile))
+		noException := filepath.Join(rel, launch.NoExceptionFile)
+		_, err := d.Dir.Root().Lstat(noException)
 		// Stock Spark never writes that file, but Python exits with 1 after any exception.
 		if err == nil || exitCode != 1 {
-			return d.forMasters(ref, rel, diagnose.DriverWithoutException(JVMTails(d.Dir, rel)))
+			logs := JVMTails(d.Dir, rel)
+			logs.ExitMessage = readStart(d.Dir, noException, maxLineBytes)
+			return d.forMasters(ref, rel, diagnose.DriverWithoutException(logs))
 		}
 		return d.forMasters(ref, rel, diagnose.Driver(JVMTails(d.Dir, rel)))
 	}
@@ -68,7 +71,7 @@ func JVMTails(w jobfile.Tree, dir string) diagnose.Logs { return tails(w, dir, j
 
 func tails(w jobfile.Tree, dir string, n int64) diagnose.Logs {
 	stdout, stderr := filepath.Join(dir, "stdout"), filepath.Join(dir, "stderr")
-	logs := diagnose.Logs{Stdout: Tail(w, stdout, n), Stderr: Tail(w, stderr, n)}
+	logs := diagnose.Logs{Stdout: tailLines(w, stdout, n), Stderr: tailLines(w, stderr, n)}
 	stdoutInfo, _ := w.Root().Lstat(stdout) // the process may have deleted it
 	stderrInfo, _ := w.Root().Lstat(stderr)
 	if stdoutInfo != nil && stderrInfo != nil {

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
@@ -66,7 +67,7 @@ func (l *Reader) Read(ctx context.Context, req api.LogRequest, send func(api.Log
 	defer release()
 	if req.Stream.IsLine() {
 		line := readLine(l.dir, rel, req.Stream)
-		if line == "" && req.Stream == api.LogWithheldError { // a master may be searching for the process's worker
+		if line == "" && req.Stream != api.LogProgress { // a master may be searching for the process's worker
 			return fmt.Errorf("%w: %s of %s", model.ErrNotFound, req.Stream, req.Ref)
 		}
 		return send(api.LogChunk{Data: []byte(line)})
@@ -403,19 +404,34 @@ func closeAll(files []*os.File) {
 
 // Tail returns the last n bytes of a log without the header, or "" on error. They may span a rotation.
 func Tail(w jobfile.Tree, name string, n int64) string {
+	text, _ := readTail(w, name, n)
+	return text
+}
+
+// tailLines is Tail without a first line that has lost its start.
+func tailLines(w jobfile.Tree, name string, n int64) string {
+	text, cut := readTail(w, name, n)
+	if cut {
+		return diagnose.WholeLines(text)
+	}
+	return text
+}
+
+// readTail is Tail, and also reports whether earlier output is missing.
+func readTail(w jobfile.Tree, name string, n int64) (text string, cut bool) {
 	log := Log{&tail{root: w.Root(), path: name}}
 	if log.t.openAll() != nil {
-		return ""
+		return "", false
 	}
 	defer log.Close()
 	_, end := log.Range()
 	data, err := log.ReadRange(end-n, end)
 	if err != nil {
-		return ""
+		return "", false
 	}
-	text := strings.ToValidUTF8(string(data), "?")
+	text = strings.ToValidUTF8(string(data), "?")
 	if i := strings.LastIndex(text, api.LogHeaderRule+"\n"); i >= 0 {
-		text = text[i+len(api.LogHeaderRule)+1:]
+		return text[i+len(api.LogHeaderRule)+1:], false
 	}
-	return text
+	return text, end > n
 }

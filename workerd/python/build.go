@@ -74,7 +74,7 @@ func (b *Builder) newBuild(
 	ctx context.Context, lr *wire.LaunchRequest, user *account.Account, c uv.Command, wheels ...string,
 ) (*build, error) {
 	if slices.Contains(c.Argv, b.Tool.Path) { // a command without uv only lists the host's packages
-		if err := checkWheels(b.Accounts, b.Tool.Index); err != nil {
+		if err := checkTool(b.Accounts, b.Tool); err != nil {
 			return nil, err
 		}
 	}

@@ -14,14 +14,16 @@ import (
 )
 
 // FindUV returns the path of the program name if jobs can run it but not replace it. Otherwise it returns "",
-// with an error if it has found one that they could replace.
+// with an error if it has found one that they could replace. It keeps a symlink that jobs can follow, because an update
+// may point that to a new directory and remove the old one.
 func FindUV(name string, environ []string, accounts *account.Accounts) (found string, untrusted error) {
 	dirs := filepath.SplitList(launch.ParseEnv(environ)["PATH"])
 	if filepath.IsAbs(name) {
 		dirs = []string{"/"}
 	}
 	for _, dir := range dirs {
-		path, err := filepath.EvalSymlinks(filepath.Join(dir, name))
+		link := filepath.Join(dir, name)
+		path, err := filepath.EvalSymlinks(link)
 		if err != nil || !filepath.IsAbs(path) || accounts.JobsCannotEnter(filepath.Dir(path)) {
 			continue
 		}
@@ -29,7 +31,10 @@ func FindUV(name string, environ []string, accounts *account.Accounts) (found st
 			continue
 		}
 		if accounts != nil {
-			err = accounts.CheckTrusted(filepath.Join(dir, name))
+			err = accounts.CheckTrusted(link)
+		}
+		if filepath.IsAbs(link) && !accounts.JobsCannotEnter(filepath.Dir(link)) {
+			path = link
 		}
 		if err == nil {
 			return path, nil
@@ -42,17 +47,20 @@ func FindUV(name string, environ []string, accounts *account.Accounts) (found st
 // CheckTool returns the reason why a worker that runs work as its owner would refuse t, if any. Accounts of
 // users start at minUID.
 func CheckTool(t uv.Tool, minUID int) error {
-	rules := account.PerOwnerRules(minUID)
-	return cmp.Or(rules.CheckTrusted(t.Path), checkWheels(rules, t.Index))
+	return checkTool(account.PerOwnerRules(minUID), t)
 }
 
-// checkWheels verifies that no job can add to or change the wheels in index, which every user installs. It accepts
-// a URL. Each build checks again, because operators mount the directory and add wheels while the worker runs.
-func checkWheels(a *account.Accounts, index string) error {
-	if a == nil || !filepath.IsAbs(index) {
+// checkTool verifies that no job can replace uv, or add to or change the wheels in a directory that serves as the
+// index, which every user installs. Each build checks again, because operators update uv, mount the directory and add
+// wheels while the worker runs.
+func checkTool(a *account.Accounts, t uv.Tool) error {
+	if a == nil {
 		return nil
 	}
-	err := a.CheckTrustedEntries(index)
+	if err := a.CheckTrusted(t.Path); err != nil || !filepath.IsAbs(t.Index) {
+		return err
+	}
+	err := a.CheckTrustedEntries(t.Index)
 	if err != nil {
 		return fmt.Errorf("worker.python_index: %w", err)
 	}

@@ -27,6 +27,24 @@ func TestFindUV_SkipsOneThatJobsCanReplace(t *testing.T) {
 	}
 }
 
+func TestFindUV_FollowsALinkThatAnUpdateMoves(t *testing.T) {
+	m := testhost.New(t)
+	l := m.Launcher()
+	m.Sh(nil, "umask 022; mkdir bin v1 v2; cp /bin/true v1/uv; cp /bin/true v2/uv; ln -s ../v1/uv bin/uv")
+	path, err := FindUV("uv", []string{"PATH=" + m.Dir + "/bin"}, l.Accounts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Sh(nil, "ln -sf ../v2/uv bin/uv; rm -r v1")
+	if err := checkTool(l.Accounts, uv.Tool{Path: path}); err != nil {
+		t.Errorf("after the update: %v", err)
+	}
+	m.Sh(nil, "chown 5002 v2/uv")
+	if err := checkTool(l.Accounts, uv.Tool{Path: path}); !strings.Contains(fmt.Sprint(err), "a job could replace") {
+		t.Errorf("got %v, want a refusal of the new uv, which a user owns", err)
+	}
+}
+
 func TestPreparePython_RefusesWheelsThatJobsCanChange(t *testing.T) {
 	for change, want := range map[string]string{
 		"true":                         "<nil>",

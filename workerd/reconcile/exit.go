@@ -148,6 +148,15 @@ func lostLaunch(ref model.ExecutorRef, reason string, err error) model.ExecutorR
 	return r
 }
 
+// uncertainStart reports a failed launch that may have started a process. It counts as a failed run, because the leader
+// takes CauseStart for proof that nothing ran, and would replace a LOST process without limit if the error recurs.
+func uncertainStart(ref model.ExecutorRef, err error) model.ExecutorReport {
+	return model.ExecutorReport{
+		Ref: ref, State: model.ExecutorFailed, Cause: model.CauseApp, ExitCode: -1,
+		Reason: clipReason("its start was not confirmed, but it may have run: " + model.RedactText(err.Error())),
+	}
+}
+
 // startFailure reports a process that never ran. Like a shell, it uses exit code 127 for a missing
 // program and 126 for one that cannot be executed.
 func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {

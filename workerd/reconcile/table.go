@@ -4,6 +4,7 @@ package reconcile
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -327,6 +328,8 @@ func (t *Table) StartFailed(ref model.ExecutorRef, err error, workerAtFault bool
 		return t.finish(e, lostLaunch(ref, e.kill.reason, err))
 	case workerAtFault:
 		return t.finish(e, lostLaunch(ref, clipReason(err.Error()), err))
+	case errors.As(err, new(UncertainStartError)):
+		return t.finish(e, uncertainStart(ref, err))
 	}
 	return t.finish(e, startFailure(ref, err))
 }

@@ -446,6 +446,21 @@ func TestTable_ReportsNeverStartedOnlyIfCertain(t *testing.T) {
 	}
 }
 
+// The leader starts a command with --retries 0 again after CauseStart or NeverStarted.
+func TestTable_UncertainStartCountsAsAFailedRun(t *testing.T) {
+	tab, fault := testTable(), errors.New("unexpected response from supervisor")
+	for n, tc := range []struct {
+		err  error
+		want model.Cause
+	}{{UncertainStartError{Err: fault}, model.CauseApp}, {fault, model.CauseStart}} {
+		tab.Launch(launchOf(ref(n)))
+		tab.StartFailed(ref(n), tc.err, false)
+		if got := tab.pendingReport(ref(n)); got.State != model.ExecutorFailed || got.Cause != tc.want || got.NeverStarted {
+			t.Errorf("%T: got %+v, want FAILED with the cause %s", tc.err, got, tc.want)
+		}
+	}
+}
+
 func TestExitReport_CarriesUsage(t *testing.T) {
 	e := &executor{ref: ref(0)}
 	if got := e.exitReport(supervisor.Exit{CPUMs: 1500, MaxRSSMiB: 70, UsedMemoryMiBMs: 9}); got.CPUMs != 1500 || got.MaxRSSMiB != 70 || got.UsedMemoryMiBMs != 9 {

@@ -37,10 +37,21 @@ func (w *Dir) GrantShuffle(app model.JobID, secret model.Secret, service *accoun
 	return nil
 }
 
+// MarkShuffleGCM tells the shuffle service that an application uses AES-GCM; see launch.GCMFile.
+func (w *Dir) MarkShuffleGCM(app model.JobID) error {
+	if err := w.Root().WriteFile(filepath.Join(string(app), launch.GCMFile), nil, 0o600); err != nil {
+		return fmt.Errorf("register %s with the shuffle service: %w", app, err)
+	}
+	return nil
+}
+
 // revokeShuffle makes the shuffle service forget an application.
 func (w *Dir) revokeShuffle(app model.JobID) error {
-	if err := w.Root().Remove(filepath.Join(string(app), launch.GrantFile)); !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, name := range []string{launch.GrantFile, launch.GCMFile} {
+		err := w.Root().Remove(filepath.Join(string(app), name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return nil
 }

@@ -92,7 +92,8 @@ func TestConventions_FlagHasOneMeaning(t *testing.T) {
 }
 
 func TestConventions_DurationsAcceptDays(t *testing.T) {
-	namesDuration := regexp.MustCompile(`(^|-)(timeout|since|expires|deadline|delay|grace|runtime|retention|interval|window|after)$`)
+	// A bare --after names a schedule.
+	namesDuration := regexp.MustCompile(`(^|-)(timeout|since|expires|deadline|delay|grace|runtime|retention|interval|window)$|-after$`)
 	count := 0
 	eachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
 		if kind := f.Value.Type(); kind != "duration" && kind != "time" {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -15,7 +15,7 @@ type hostCommands struct {
 	master, worker, supervisor, executor *cobra.Command
 	install, recover                     *cobra.Command
 	dev, demo                            *cobra.Command
-	drainSelf                            operator.DrainSelfFunc
+	drainSelf                            cluster.DrainSelfFunc
 }
 
 // refusingHostCommands returns the hostCommands of other platforms. They exist so that a user who follows a guide

@@ -102,3 +102,11 @@ func TestSimSubmit_RefusesAFallbackForAnExportedVariable(t *testing.T) {
 		s.match("spark submit -d etl.py", 0)
 	})
 }
+
+// The client checks the feature level for --retries 0, and a master has level 1 until its cluster is bootstrapped.
+func TestSimRetries_ZeroWaitsForANewCluster(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(3)
+		newSimCLI(t, c, c.Masters()[0]).match("submit --detach --private-dir --retries 0 -- true", 0)
+	})
+}

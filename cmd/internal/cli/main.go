@@ -11,9 +11,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/job"
+	"github.com/hearthd/hearth/cmd/internal/cli/login"
+	"github.com/hearthd/hearth/cmd/internal/cli/logs"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/cli/schedule"
+	"github.com/hearthd/hearth/cmd/internal/cli/secret"
+	"github.com/hearthd/hearth/cmd/internal/cli/spark"
+	"github.com/hearthd/hearth/cmd/internal/cli/submit"
+	"github.com/hearthd/hearth/cmd/internal/cli/user"
 )
 
 // Main runs a command line and returns the exit code. The first SIGINT or SIGTERM cancels the
@@ -120,25 +128,24 @@ func addCommands(root *cobra.Command, s cmdutil.Streams, host hostCommands) {
 		}
 		root.AddCommand(cmds...)
 	}
-	cluster := operator.NewCluster(s)
-	cluster.AddCommand(host.install)
-	host.worker.AddCommand(operator.NewWorkerList(s), operator.NewDrain(s, host.drainSelf), operator.NewUndrain(s))
+	clusterCmd := cluster.NewCluster(s)
+	clusterCmd.AddCommand(host.install)
+	host.worker.AddCommand(cluster.NewWorkerList(s), cluster.NewDrain(s, host.drainSelf), cluster.NewUndrain(s))
 	tools := operator.NewOperator(s)
 	tools.AddCommand(host.recover)
-	run := job.NewRun(s)
+	run := submit.NewRun(s)
 	runUsageError := run.FlagErrorFunc() // it has an exit code of its own
 	run.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return runUsageError(cmd, suggestFlag(cmd, err)) })
 
 	group("everyday", "Everyday commands:",
-		job.NewSpark(s), job.NewSubmit(s), job.NewJob(s), job.NewLogs(s), job.NewWhy(s), job.NewKill(s),
-		operator.NewStatus(s), operator.NewLogin(s))
+		spark.NewSpark(s), submit.NewSubmit(s), job.NewJob(s), logs.NewLogs(s), job.NewWhy(s), job.NewKill(s),
+		cluster.NewStatus(s), login.NewLogin(s))
 	group("jobs", "More commands for your jobs:",
-		job.NewWait(s), job.NewRerun(s), job.NewSchedule(s), operator.NewSecret(s), run, job.NewUsage(s),
-		job.NewProject(s),
-		operator.NewLogout(s))
+		job.NewWait(s), submit.NewRerun(s), schedule.NewSchedule(s), secret.NewSecret(s), run, job.NewUsage(s),
+		submit.NewProject(s), login.NewLogout(s))
 	group("operate", "Run a cluster:",
-		host.dev, host.demo, cluster, host.master, host.worker, operator.NewQueue(s),
-		operator.NewUser(s), operator.NewGroup(s), operator.NewSettings(s), operator.NewWebhook(s), tools)
+		host.dev, host.demo, clusterCmd, host.master, host.worker, cluster.NewQueue(s),
+		user.NewUser(s), user.NewGroup(s), cluster.NewSettings(s), cluster.NewWebhook(s), tools)
 	root.AddCommand(newVersion(s), host.supervisor, host.executor)
 }
 

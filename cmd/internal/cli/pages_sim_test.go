@@ -92,7 +92,7 @@ func TestSimUser_RemoveNeedsNoPreview(t *testing.T) {
 		x.invite("add zoe").want("submit --detach -- true", 0)
 		// The preview takes more round trips than fit into the timeout, and the removal takes fewer.
 		x.c.Net.SetLinkLatency("operator", x.master.Host, 50*time.Millisecond)
-		x.want("user remove zoe --timeout 600ms --dry-run", cmdutil.ExitNoLeader, "pass --yes")
+		x.want("user remove zoe --timeout 600ms --dry-run", cmdutil.ExitTimeout, "not done within --timeout 600ms", "pass --yes")
 		x.want("user remove zoe --timeout 600ms --yes", 0, "without a preview", "removed zoe")
 		x.wantNoTrace("zoe")
 	})

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -68,8 +68,8 @@ func TestSimQueues_SetShowAndDelete(t *testing.T) {
 		s.expect("settings get -o csv", cmdutil.ExitOK, `\Aname,value$`, "^policy,fair$", "^user.alice.max_cores,8$")
 		s.expect("settings get policy -o csv", cmdutil.ExitOK, `\Aname,value\npolicy,fair\n\z`)
 		s.expect("settings get polcy", cmdutil.ExitFailed, "lists them all")
-		want := operator.UserLimitView{Name: "alice", MaxCores: 8, MaxMemoryMiB: 1024}
-		if got := runJSON[operator.SettingsView](s, "settings", "get").Users; len(got) != 1 || got[0] != want {
+		want := cluster.UserLimitView{Name: "alice", MaxCores: 8, MaxMemoryMiB: 1024}
+		if got := runJSON[cluster.SettingsView](s, "settings", "get").Users; len(got) != 1 || got[0] != want {
 			t.Errorf("users = %+v, want %+v", got, want)
 		}
 	})

@@ -170,7 +170,7 @@ func TestSimRerun_WarnsIfTheScheduleHasChanged(t *testing.T) {
 		submit("v2")
 		for range 2 { // the second repeats a job that is newer than the change
 			run("rerun --detach nightly", "runs the old code", "hearth schedule run nightly",
-				`--env HEARTH_SCHEDULED_TIME=[\dT:+-]+ --env TZ=Europe/Berlin$`)
+				`schedule run nightly --user \S+ --for [\dT:-]+\+01:00.$`)
 		}
 	})
 }

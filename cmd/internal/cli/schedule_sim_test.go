@@ -339,3 +339,18 @@ func TestSimSubmit_NotesWhatNewVersionDrops(t *testing.T) {
 		ann.match("submit --deploy-mode cluster --detach --name clicks --replace -- sleep forever", 0, dropped...)
 	})
 }
+
+func TestSimSchedule_SlowRunIsComparedWithRecentRuns(t *testing.T) {
+	runJobs(t, func(_ *testing.T, s *simCLI) {
+		const submit = "submit --private-dir --name nightly --schedule @yearly -- sleep "
+		s.match(submit+"10", 0)
+		for range 4 {
+			s.match("schedule run nightly --wait", 0)
+		}
+		s.match("why nightly -o json", 0, `"RECENT_RUNS"`, "this run took 10s, against a median of 10s for the 3 successful runs")
+		s.match(submit+"30", 0)
+		slow := s.match("schedule run nightly --wait", 0)
+		s.match("why "+slow, 0, "This run took 30s, over twice the median of 10s for the 4 successful runs")
+		s.match("status -o wide", 0, "SCHEDULE_SLOW "+slow+" nightly .*this run took 30s")
+	})
+}

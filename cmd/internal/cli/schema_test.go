@@ -10,10 +10,16 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
 	"github.com/hearthd/hearth/cmd/internal/cli/job"
+	"github.com/hearthd/hearth/cmd/internal/cli/login"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/cli/secret"
+	"github.com/hearthd/hearth/cmd/internal/cli/spark"
+	"github.com/hearthd/hearth/cmd/internal/cli/submit"
+	"github.com/hearthd/hearth/cmd/internal/cli/user"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
 	"github.com/hearthd/hearth/test/support/openapitest"
 	"github.com/hearthd/hearth/workerd/admin"
@@ -28,14 +34,14 @@ var jsonOutputs = []struct {
 	{"job show --submission, schedule show --submission", api.SubmissionView{}},
 	{"job download", job.DownloadView{}},
 	{"job show --url", job.JobURLView{}},
-	{"spark connect start, spark connect restart", job.ConnectStartedView{}},
-	{"cluster current", operator.CurrentClusterView{}},
-	{"cluster list", operator.LoginsView{}},
+	{"spark connect start, spark connect restart", spark.ConnectStartedView{}},
+	{"cluster current", login.CurrentClusterView{}},
+	{"cluster list", login.LoginsView{}},
 	{"job list", api.JobsResponse{}},
 	{"operator audit", operator.AuditView{}},
 	{"operator audit -f, for each line", api.AuditView{}},
 	{"operator ca show", operator.CAView{}},
-	{"worker drain, worker undrain", operator.DrainedView{}},
+	{"worker drain, worker undrain", cluster.DrainedView{}},
 	{"spark connect list", api.ConnectServersView{}},
 	{"cluster remove, kill, operator raft transfer, operator raft leave, queue set, queue delete", cmdutil.DoneView{}},
 	{"operator gossip keys", operator.GossipKeysView{}},
@@ -47,26 +53,26 @@ var jsonOutputs = []struct {
 	{"schedule list", api.SchedulesView{}},
 	{"schedule show", api.ScheduleView{}},
 	{"schedule pause, schedule resume, schedule delete", cmdutil.DoneView{}},
-	{"submit, spark submit, with --schedule", job.ScheduledView{}},
-	{"settings get", operator.SettingsView{}},
-	{"settings get NAME", operator.SettingView{}},
-	{"settings set", operator.SettingsSetView{}},
+	{"submit, spark submit, with --schedule", submit.ScheduledView{}},
+	{"settings get", cluster.SettingsView{}},
+	{"settings get NAME", cluster.SettingView{}},
+	{"settings set", cluster.SettingsSetView{}},
 	{"operator simulate", simulate.Result{}},
 	{"operator simulate --workers", simulate.Report{}},
-	{"status", operator.StatusView{}},
-	{"operator token create", operator.TokenCreatedView{}},
-	{"operator token list", operator.TokensView{}},
-	{"group list", operator.GroupsView{}},
-	{"secret list", operator.SecretsView{}},
+	{"status", cluster.StatusView{}},
+	{"operator token create", user.TokenCreatedView{}},
+	{"operator token list", user.TokensView{}},
+	{"group list", user.GroupsView{}},
+	{"secret list", secret.SecretsView{}},
 	{"usage", api.UsageView{}},
-	{"user add, user renew", operator.TokenCreatedView{}},
-	{"user list", operator.UsersView{}},
-	{"user remove", operator.RemovalView{}},
+	{"user add, user renew", user.TokenCreatedView{}},
+	{"user list", user.UsersView{}},
+	{"user remove", user.RemovalView{}},
 	{"version", cmdutil.VersionView{}},
 	{"worker status, worker restart, worker drain --self", admin.Status{}},
 	{"webhook list", api.WebhooksView{}},
 	{"why", api.Why{}},
-	{"worker list", operator.WorkersView{}},
+	{"worker list", cluster.WorkersView{}},
 }
 
 func TestJSON_HasWhatIsPromised(t *testing.T) {

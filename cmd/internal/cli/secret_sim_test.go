@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/cli/secret"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -47,7 +48,7 @@ func TestSimGroupSecrets_MembershipCountsAtEachLaunch(t *testing.T) {
 		x.setSecret("--group lake db", "shared", 0, "set secret db of group lake")
 		ann.want("secret delete --group lake db", cmdutil.ExitRejected, "only an operator")
 		ann.match("secret list", 0, `^db group lake `)
-		if v := runJSON[operator.SecretsView](bob, "secret", "list", "--group", "lake"); len(v.Secrets) > 0 {
+		if v := runJSON[secret.SecretsView](bob, "secret", "list", "--group", "lake"); len(v.Secrets) > 0 {
 			t.Errorf("bob sees %+v, want no secrets", v.Secrets)
 		}
 		x.want("group delete lake", cmdutil.ExitUsage, "still has secrets")
@@ -136,7 +137,7 @@ func TestSimSettings_ReadPropertiesFile(t *testing.T) {
 		set("# nothing", "", cmdutil.ExitUsage, "lake.conf: it has no settings")
 		s.match("settings set --properties-file "+file+".missing", cmdutil.ExitUsage, "no such file")
 		s.match("settings set", cmdutil.ExitUsage, "NAME=VALUE")
-		got := runJSON[operator.SettingsView](s, "settings", "get")
+		got := runJSON[cluster.SettingsView](s, "settings", "get")
 		want := map[string]string{"spark.kept": "1", "spark.list": "a,b", "spark.over": "argument"}
 		if !maps.Equal(got.SparkDefaults, want) || got.UserCores != 7 {
 			t.Errorf("got %v and %d cores, want %v and 7", got.SparkDefaults, got.UserCores, want)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/cli/secret"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
@@ -23,7 +23,7 @@ func TestSecretSet_PromptRefusesWhatItWouldTruncate(t *testing.T) {
 			t.Fatal(err)
 		}
 		screen.WriteString(typed)
-		set, _, _ := operator.NewSecret(cmdutil.Streams{In: terminal, Err: io.Discard}).Find([]string{"set"})
+		set, _, _ := secret.NewSecret(cmdutil.Streams{In: terminal, Err: io.Discard}).Find([]string{"set"})
 		set.SetContext(t.Context())
 		err := set.PreRunE(set, nil)
 		if unread, _ := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCINQ); (err != nil) != refused || unread > 0 {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -193,7 +193,7 @@ func (s *simCLI) read() (found []record, err error) {
 	}
 	// There is only one list of workers.
 	var workers []record
-	for _, w := range runJSON[operator.WorkersView](s, "worker", "list").Workers {
+	for _, w := range runJSON[cluster.WorkersView](s, "worker", "list").Workers {
 		if gone := w.State == model.WorkerDead || w.State == model.WorkerLeft; w.Active == gone {
 			errs = append(errs, fmt.Errorf("worker %s is %s with active %t", w.ID, w.State, w.Active))
 		}

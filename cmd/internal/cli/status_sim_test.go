@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )
@@ -34,7 +34,7 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 			`^- JOB_CRASHING `+string(service)+` .*: \d+ failures, .*\n .*exit.* 1`,
 			`^- JOB_BLOCKED `+string(blocked)+` .*\n .*largest worker`)
 		backoff := func() int64 {
-			items := runJSON[operator.StatusView](s, "status").Attention
+			items := runJSON[cluster.StatusView](s, "status").Attention
 			return items[slices.IndexFunc(items, func(item attention.Item) bool { return item.Subject == string(driver) })].RestartInMs
 		}
 		before := backoff()
@@ -42,7 +42,7 @@ func TestSimStatus_BadJobsNeedAttentionButExitZero(t *testing.T) {
 		if after := backoff(); after > before-100 {
 			t.Errorf("the backoff went from %d ms to %d ms in 100 ms without a log entry", before, after)
 		}
-		items := runJSON[operator.StatusView](s, "status").Attention
+		items := runJSON[cluster.StatusView](s, "status").Attention
 		// Simulated workers send no samples.
 		items = slices.DeleteFunc(items, func(item attention.Item) bool { return item.Kind == attention.NotMeasured })
 		if len(items) != 3 || items[0].Kind != attention.JobCrashing || items[0].Failures < 3 {
@@ -59,7 +59,7 @@ func TestSimStatus_NewClusterAndNewLeaderHaveNothingToFix(t *testing.T) {
 		watch := func(leader *testcluster.Master) {
 			s := newSimCLI(t, c, leader)
 			for range 20 {
-				for _, item := range runJSON[operator.StatusView](s, "status").Attention {
+				for _, item := range runJSON[cluster.StatusView](s, "status").Attention {
 					if item.Kind == attention.NotMeasured || strings.Contains(item.Text, "lags") {
 						t.Fatalf("got %+v, want neither a lagging master nor a worker that cannot measure", item)
 					}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/cli/user"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
@@ -150,7 +150,7 @@ func TestSimUser_AddAndRenew(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		olga.want("user list", 0, "a,b", "expired")
 		olga.invite("renew ann", "as ann (submitter)")
-		if got := runJSON[operator.UsersView](olga, "user", "list").Users[0]; len(got.Tokens) != 2 || !got.Tokens[0].Active {
+		if got := runJSON[user.UsersView](olga, "user", "list").Users[0]; len(got.Tokens) != 2 || !got.Tokens[0].Active {
 			t.Errorf("got %+v, want Ann's new token before the expired one", got)
 		}
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/internal/portprobe"
 	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
 )
 
 const (
@@ -44,6 +45,9 @@ func (c Config) devKeys(n int) []string {
 		config.EnvName("cluster.policy") + "=" + string(model.PolicyFair),
 		config.EnvName("cluster.time_zone") + "=" + c.timeZone,
 		config.EnvName("http.public_url") + "=" + c.WebURL,
+	}
+	if launch.AllHaveGCMFix(c.SparkHomes) {
+		env = append(env, config.EnvName("cluster.spark_cipher")+"=gcm")
 	}
 	for i, key := range masterPortKeys() {
 		env = append(env, config.EnvName(key)+"="+strconv.Itoa(c.port(n, i)))

@@ -2,9 +2,7 @@ package download
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strings"
@@ -85,23 +83,4 @@ func (l *listing) changes(ctx context.Context, c Source) (map[string]bool, error
 		}
 	}
 	return changed, nil
-}
-
-// receive writes exactly f.Size bytes, or fails.
-func receive(ctx context.Context, c Source, f File, w io.Writer) error {
-	errMismatch := errors.New("the worker has sent other data than it had listed; try again")
-	var got int64
-	req := api.LogRequest{Ref: f.Process, Stream: api.LogFile, Path: f.Path, Version: f.Version}
-	err := c.ReadLog(ctx, req, func(chunk api.LogChunk) error {
-		if chunk.Offset != got || int64(len(chunk.Data)) > f.Size-got {
-			return errMismatch
-		}
-		got += int64(len(chunk.Data))
-		_, err := w.Write(chunk.Data)
-		return err
-	})
-	if err == nil && got != f.Size {
-		return errMismatch
-	}
-	return err
 }

@@ -32,7 +32,8 @@ func ReadLeftOut(ctx context.Context, c Source, process model.ExecutorRef) (Left
 			return nil, fmt.Errorf("%s of %s is too large", name, process)
 		}
 		var text strings.Builder
-		if err := receive(ctx, c, files[i], &text); err != nil {
+		r := receiver{source: c}
+		if err := r.receive(ctx, files[i], nil, &text); err != nil {
 			return nil, err
 		}
 		// The default catalog's tables are never sent. The list lacks them, because a job starts with an empty catalog.

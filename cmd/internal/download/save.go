@@ -66,7 +66,7 @@ func Save(ctx context.Context, c Source, files []File, o Options) (Result, error
 		return result, err
 	}
 	defer func() { _ = root.Close() }()
-	s := saver{Options: o, source: c, root: root, id: rand.Text(), stagingDirs: map[string]bool{}}
+	s := saver{Options: o, receiver: receiver{source: c}, root: root, id: rand.Text(), stagingDirs: map[string]bool{}}
 	saved, err := s.save(ctx, items)
 	for _, it := range saved {
 		if it.isDataset && it.local == different {
@@ -106,7 +106,7 @@ var errChanged = errors.New("the dataset has changed during the download; " +
 // saver is the state of one call of Save.
 type saver struct {
 	Options
-	source      Source
+	receiver
 	root        *os.Root
 	id          string // makes the names of the staging directories unique
 	stagingDirs map[string]bool
@@ -182,6 +182,12 @@ func (s *saver) checkLocal(items []*item) error {
 }
 
 func (s *saver) transferAll(ctx context.Context, items []*item) {
+	var queue []File
+	for _, it := range items {
+		if !it.failed {
+			queue = append(queue, it.files...)
+		}
+	}
 	gaveUp := false
 	for i, it := range items {
 		if !gaveUp && ctx.Err() != nil {
@@ -194,15 +200,16 @@ func (s *saver) transferAll(ctx context.Context, items []*item) {
 		if it.failed {
 			continue
 		}
-		if err := s.transfer(ctx, it, i); err != nil {
+		if err := s.transfer(ctx, it, i, queue); err != nil {
 			s.fail(it, err)
 		}
+		queue = queue[len(it.files):]
 	}
 }
 
 // transfer writes an item into a staging directory. That is as close as possible to the item's place, because a rename
-// cannot cross a mount point.
-func (s *saver) transfer(ctx context.Context, it *item, index int) error {
+// cannot cross a mount point. queue has the files of this item and of all that are still to be transferred.
+func (s *saver) transfer(ctx context.Context, it *item, index int, queue []File) error {
 	parent, err := existingDir(s.root, path.Dir(it.name))
 	if err != nil {
 		return err
@@ -215,13 +222,13 @@ func (s *saver) transfer(ctx context.Context, it *item, index int) error {
 		s.stagingDirs[staging] = true
 	}
 	it.staged, it.digests = path.Join(staging, strconv.Itoa(index)), map[string]digest{}
-	for _, f := range it.files {
-		hash := sha256.New()
+	for i, f := range it.files {
+		hash, next := sha256.New(), queue[i+1:]
 		first, isDuplicate := it.digests[f.Name()]
 		if isDuplicate {
-			err = receive(ctx, s.source, f, hash)
+			err = s.receive(ctx, f, next, hash)
 		} else {
-			err = s.stageFile(ctx, it, f, hash)
+			err = s.stageFile(ctx, it, f, next, hash)
 		}
 		switch {
 		case err != nil && it.isDataset:
@@ -238,7 +245,7 @@ func (s *saver) transfer(ctx context.Context, it *item, index int) error {
 	return nil
 }
 
-func (s *saver) stageFile(ctx context.Context, it *item, f File, hash io.Writer) error {
+func (s *saver) stageFile(ctx context.Context, it *item, f File, next []File, hash io.Writer) error {
 	name := it.staged + strings.TrimPrefix(f.Name(), it.name)
 	if err := s.root.MkdirAll(path.Dir(name), 0o777); err != nil {
 		return err
@@ -247,7 +254,7 @@ func (s *saver) stageFile(ctx context.Context, it *item, f File, hash io.Writer)
 	if err != nil {
 		return err
 	}
-	err = receive(ctx, s.source, f, io.MultiWriter(out, hash))
+	err = s.receive(ctx, f, next, io.MultiWriter(out, hash))
 	if err == nil && it.local != absent {
 		err = out.Sync() // a power loss must not take both the old and the new copy
 	}

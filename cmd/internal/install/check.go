@@ -56,6 +56,7 @@ func (in *installer) check(ctx context.Context) {
 		in.checkCgroups()
 		in.checkSoftware(ctx)
 	}
+	in.checkNeedrestart()
 	if !in.Layout.root() {
 		in.warn("account", "all work will run as you, and can read this host's keys: "+
 			"to separate users, install as root")
@@ -281,6 +282,15 @@ func (in *installer) checkDisk(dir string, holdsPrograms bool) {
 		in.warn("disk", "%s has only %.1f GiB free: make room for %d GiB, or %s", dir, free, lowDiskGiB, fix)
 	default:
 		in.ok("disk", "%s has %.0f GiB free", dir, free)
+	}
+}
+
+// checkNeedrestart warns if the units were copied from the tarball without the package's exception for needrestart.
+func (in *installer) checkNeedrestart() {
+	dir := in.Layout.needrestartDir
+	if dir != "" && exists(dir+"/needrestart.conf") && !exists(dir+"/conf.d/hearth.conf") {
+		in.warn("updates", "needrestart will restart the daemons after package updates, which stops jobs: "+
+			"copy the tarball's share/hearth/needrestart.conf to %s/conf.d/hearth.conf", dir)
 	}
 }
 

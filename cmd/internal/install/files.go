@@ -25,6 +25,7 @@ import (
 	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/launch"
 )
 
 //go:embed config.hcl.tmpl
@@ -102,6 +103,10 @@ func (in *installer) plan(ctx context.Context) (err error) {
 			return err
 		}
 		values.SparkHomes, values.UV = in.SparkHomes, in.findUV(ctx)
+	}
+	values.GCM = launch.AllHaveGCMFix(values.SparkHomes)
+	if in.previous.Digests["master.hcl"] != "" { // the cluster exists, and a changed file would need a restart
+		values.GCM = strings.Contains(in.previous.Generated["master.hcl"], `spark_cipher = "gcm"`)
 	}
 	for _, role := range in.roles {
 		for _, name := range bundle.CredentialFiles(role) {
@@ -202,7 +207,7 @@ type configValues struct {
 	ConnectPort                           int
 	SparkHomes                            []string
 	Proxy                                 config.Proxy
-	Root, HasMaster                       bool
+	Root, HasMaster, GCM                  bool
 }
 
 func (v configValues) render(l Layout) (string, error) {

@@ -375,3 +375,19 @@ func TestRun_RefusalChangesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestRun_WarnsIfNeedrestartWouldRestartTheDaemons(t *testing.T) {
+	dir := t.TempDir()
+	for _, step := range []struct {
+		file  string
+		warns bool
+	}{{"conf.d/other.conf", false}, {"needrestart.conf", true}, {"conf.d/hearth.conf", false}} {
+		write(filepath.Join(dir, step.file), "")
+		var out strings.Builder
+		in := installer{Options: Options{Layout: Layout{needrestartDir: dir}, Out: &out}}
+		in.checkNeedrestart()
+		if got := strings.Contains(out.String(), "WARN"); got != step.warns {
+			t.Errorf("with %s: got %q, want a warning: %v", step.file, &out, step.warns)
+		}
+	}
+}

@@ -30,6 +30,7 @@ type Layout struct {
 	configDir, logDir string
 	dataPrefix        string // followed by "master", "worker" or "work"
 	environmentFile   string // has the host's proxy; empty without root
+	needrestartDir    string // where needrestart has its settings, if it is installed; empty without systemd
 	systemd           bool
 	master, jobs      *syscall.Credential // nil without root
 }
@@ -76,6 +77,9 @@ func packageLayout() (l Layout, err error) {
 	const unit = "/systemd/system/hearth-worker.service"
 	hasUnit := exists("/usr/lib"+unit) || exists("/etc"+unit)
 	l.systemd = exists("/run/systemd/system") && hasUnit
+	if l.systemd {
+		l.needrestartDir = "/etc/needrestart"
+	}
 	l.master, err = lookupAccount(masterUser)
 	if err == nil {
 		l.jobs, err = lookupAccount(jobsUser)

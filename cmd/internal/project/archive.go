@@ -2,17 +2,23 @@ package project
 
 import (
 	"archive/zip"
+	"bufio"
 	_ "embed" // for go:embed
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/klauspost/compress/flate"
+
 	"github.com/hearthd/hearth/internal/projectzip"
+	"github.com/hearthd/hearth/internal/usertext"
 )
 
 //go:embed sitecustomize.py
@@ -45,10 +51,11 @@ func (a *Archive) Write(location string) (err error) {
 	if err != nil {
 		return err
 	}
-	w := &zipWriter{out: zip.NewWriter(file), written: map[string]bool{"./": true}}
-	defer func() { err = errors.Join(err, w.out.Close(), file.Close()) }()
+	buffered := bufio.NewWriterSize(file, bufferBytes)
+	w := newZipWriter(buffered)
+	defer func() { err = errors.Join(err, w.out.Close(), buffered.Flush(), file.Close()) }()
 	for _, name := range a.Listing.sentNames() {
-		if err := w.addFrom(os.DirFS(a.Rules.dir), name, name); err != nil {
+		if err := w.addFrom(localDir(a.Rules.dir), name, name); err != nil {
 			return err
 		}
 	}
@@ -71,10 +78,34 @@ func (a *Archive) addRoot(dir string) {
 	}
 }
 
+// localDir is os.DirFS with the cheaper open.
+type localDir string
+
+func (d localDir) Open(name string) (fs.File, error) { return open(filepath.Join(string(d), name)) }
+
+const (
+	bufferBytes = 64 << 10
+	// compressionLevel makes source code 2 to 10% larger than the standard library's default, in under a third of the
+	// time. Lower levels save little more time, and each edit uploads the whole archive.
+	compressionLevel = 4
+)
+
 // zipWriter writes each name once, after its parents, and with a fixed time.
 type zipWriter struct {
 	out     *zip.Writer
 	written map[string]bool
+	buffer  []byte
+}
+
+// newZipWriter does not use the standard library's compressor, which clears 640 KiB of tables for each file.
+func newZipWriter(out io.Writer) *zipWriter {
+	w := &zipWriter{out: zip.NewWriter(out), written: map[string]bool{"./": true}, buffer: make([]byte, bufferBytes)}
+	compressor, err := flate.NewWriter(nil, compressionLevel)
+	w.out.RegisterCompressor(zip.Deflate, func(out io.Writer) (io.WriteCloser, error) {
+		compressor.Reset(out)
+		return compressor, err
+	})
+	return w
 }
 
 // addFrom copies a file, or creates a directory if name ends with a slash.
@@ -94,6 +125,9 @@ func (w *zipWriter) addFrom(source fs.FS, sourceName, name string) error {
 	mode := 0o600 | info.Mode()&0o100
 	if path.Ext(name) != ".ipynb" {
 		return w.add(name, mode, in)
+	}
+	if info.Size() > MaxNotebookBytes {
+		return fmt.Errorf("%s: %w", name, usertext.TooLargeError{Limit: MaxNotebookBytes})
 	}
 	notebook, err := io.ReadAll(in)
 	if err != nil {
@@ -119,7 +153,8 @@ func (w *zipWriter) add(name string, mode fs.FileMode, content io.Reader) error 
 	header.SetMode(mode)
 	out, err := w.out.CreateHeader(header)
 	if err == nil {
-		_, err = io.Copy(out, content)
+		// The struct hides a file's WriteTo, which would allocate its own buffer.
+		_, err = io.CopyBuffer(out, struct{ io.Reader }{content}, w.buffer)
 	}
 	return err
 }

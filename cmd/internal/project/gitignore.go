@@ -17,7 +17,10 @@ import (
 // checkPatterns refuses a file of patterns that Git would silently misread, because the data that it lists would leave
 // this machine. Git compares bytes, so it does not follow the byte order mark of UTF-16.
 func checkPatterns(file string) error {
-	data := readPatterns(file)
+	data, err := readPatterns(file)
+	if err != nil {
+		return err
+	}
 	refuse := func(problem string) error {
 		return fmt.Errorf("%s: %s, so Git does not ignore what it lists; save the file as UTF-8, with LF or CRLF",
 			file, problem)
@@ -41,18 +44,17 @@ func checkPatterns(file string) error {
 func checkNotLinked(file string) error {
 	info, err := os.Lstat(file)
 	isLink := err == nil && info.Mode()&fs.ModeSymlink != 0
-	if isLink && len(readPatterns(file)) > 0 {
+	if patterns, _ := readPatterns(file); isLink && len(patterns) > 0 { // checkPatterns reports the error
 		return fmt.Errorf("%s is a symbolic link, so Git does not ignore what it lists; replace it with a copy", file)
 	}
 	return nil
 }
 
-func readPatterns(file string) []byte {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-		return nil
+func readPatterns(file string) ([]byte, error) {
+	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+		return usertext.ReadSettings(file)
 	}
-	data, _ := os.ReadFile(file) // Git also skips a file that it cannot read
-	return data
+	return nil, nil
 }
 
 // matcher applies the files of patterns where Git has no answer, as in a generated or downloaded project.
@@ -108,5 +110,6 @@ func (m *matcher) load(dir string) {
 }
 
 func addPatterns(to *gitignore.Matcher, file, scope string) {
-	to.AddPatterns([]byte(usertext.Lenient(readPatterns(file))), scope) // a comment may be in any encoding
+	patterns, _ := readPatterns(file)                         // checkPatterns reports the error
+	to.AddPatterns([]byte(usertext.Lenient(patterns)), scope) // a comment may be in any encoding
 }

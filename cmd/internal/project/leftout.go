@@ -42,10 +42,15 @@ func (a *Archive) leftOutNames() (names []string) {
 		queue = append(queue, children...)
 		room -= len(children)
 	}
-	for i, name := range names { // each is a line of UTF-8
-		names[i] = strings.ToValidUTF8(strings.NewReplacer("\n", "?", "\r", "?").Replace(name), "?")
+	for i, name := range names {
+		names[i] = asLine(name)
 	}
 	return names
+}
+
+// asLine makes a name one line of UTF-8.
+func asLine(name string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(strings.ReplaceAll(name, "\n", "?"), "\r", "?"), "?")
 }
 
 // childrenOf lists a directory without its hidden entries. complete is false if that fails, or if it has more than

@@ -34,6 +34,8 @@ type Entry struct {
 	Size int64  `json:"size"` // in bytes; 0 for a directory
 	// LeftOut is empty if the entry is sent. The contents of a directory that is left out are not listed.
 	LeftOut Reason `json:"left_out,omitempty"`
+
+	modTime int64 // of a file, in nanoseconds
 }
 
 // IsDir reports whether the entry is a directory.
@@ -88,7 +90,7 @@ func (r *Rules) List() (Listing, error) {
 		return nil, err
 	}
 	w := walker{Rules: r, linked: map[string]int{}}
-	err = w.walk(".", "", []fs.FileInfo{root})
+	err = w.walk(".", "", false, []fs.FileInfo{root})
 	if err := cmp.Or(r.Err(), err); err != nil {
 		return nil, err
 	}
@@ -111,9 +113,9 @@ type walker struct {
 	linked  map[string]int // how often links have led into each directory, by its real path
 }
 
-// walk lists the contents of dir. inherited is set if dir is entered only for the sake of an included path. parents
-// includes dir.
-func (w *walker) walk(dir string, inherited Reason, parents []fs.FileInfo) error {
+// walk lists the contents of dir. inherited is set if dir is entered only for the sake of an included path.
+// behindLink is set if a link has led to dir. parents includes dir.
+func (w *walker) walk(dir string, inherited Reason, behindLink bool, parents []fs.FileInfo) error {
 	children, err := os.ReadDir(filepath.Join(w.dir, dir))
 	if err != nil {
 		return err
@@ -125,7 +127,8 @@ func (w *walker) walk(dir string, inherited Reason, parents []fs.FileInfo) error
 	first := len(w.entries)
 	for _, child := range children {
 		name := path.Join(dir, child.Name())
-		entry, info := w.inspect(name, inherited, parents)
+		f := w.lookUp(name)
+		entry := w.inspect(name, f, inherited, behindLink, parents)
 		reason := entry.LeftOut
 		if entry.IsDir() && w.leadsToIncluded(name) && reason != BadName {
 			entry.LeftOut = ""
@@ -134,12 +137,12 @@ func (w *walker) walk(dir string, inherited Reason, parents []fs.FileInfo) error
 		if !entry.IsDir() || entry.LeftOut != "" {
 			continue
 		}
-		if child.Type()&fs.ModeSymlink != 0 {
+		if f.isLink {
 			if err := w.countLink(name); err != nil {
 				return err
 			}
 		}
-		if err := w.walk(name, reason, append(parents, info)); err != nil {
+		if err := w.walk(name, reason, behindLink || f.isLink, append(parents, f.info)); err != nil {
 			return err
 		}
 	}
@@ -160,27 +163,26 @@ func (w *walker) countLink(name string) error {
 	return nil
 }
 
-func (w *walker) inspect(name string, inherited Reason, parents []fs.FileInfo) (Entry, fs.FileInfo) {
-	entry, location := Entry{Name: name, LeftOut: w.checkEntry(name)}, filepath.Join(w.dir, name)
-	info, err := os.Stat(location)
-	if err == nil && info.IsDir() {
+func (w *walker) inspect(name string, f found, inherited Reason, behindLink bool, parents []fs.FileInfo) Entry {
+	entry, info := Entry{Name: name, LeftOut: w.checkFound(name, f)}, f.info
+	if info != nil && info.IsDir() {
 		entry.Name += "/"
-	} else if err == nil {
-		entry.Size = info.Size()
+	} else if info != nil {
+		entry.Size, entry.modTime = info.Size(), info.ModTime().UnixNano()
 	}
 	isParent := func(parent fs.FileInfo) bool { return os.SameFile(parent, info) }
 	switch {
 	case entry.LeftOut != "":
 	case inherited != "" && !slices.Contains(w.included, name):
 		entry.LeftOut = inherited
-	case err != nil, !canRead(location, info), slices.ContainsFunc(parents, isParent):
+	case info == nil, !canRead(f.location, info), slices.ContainsFunc(parents, isParent):
 		entry.LeftOut = Unreadable
 	case entry.Size > MaxFileBytes && w.isOptionalData(entry):
 		entry.LeftOut = TooLarge
-	default:
+	case behindLink, f.isLink:
 		entry.LeftOut = w.checkBehindLink(name)
 	}
-	return entry, info
+	return entry
 }
 
 // checkBehindLink applies the rules for the real path of a file that is reached through a link to its directory.
@@ -197,7 +199,7 @@ func canRead(location string, info fs.FileInfo) bool {
 	if !info.IsDir() && !info.Mode().IsRegular() {
 		return false
 	}
-	file, err := os.Open(location)
+	file, err := open(location)
 	return err == nil && file.Close() == nil
 }
 

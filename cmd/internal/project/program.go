@@ -4,7 +4,6 @@ import (
 	_ "embed" // for go:embed
 	"encoding/json"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -105,12 +104,21 @@ func FindModule(dir, module string) (found bool, err error) {
 	return false, nil
 }
 
+// SentFiles returns the local paths of the files that are sent.
+func (a *Archive) SentFiles() (paths []string) {
+	for _, name := range a.Listing.sentNames() {
+		paths = append(paths, filepath.Join(a.Rules.dir, name))
+	}
+	return paths
+}
+
 // Code returns the text of the Python files that are sent, except for tests.
 func (a *Archive) Code() string {
 	var code strings.Builder
 	for _, name := range a.Listing.sentNames() {
 		if isCode(name) && !within(name, "tests") && path.Base(name) != "conftest.py" {
-			text, _ := os.ReadFile(filepath.Join(a.Rules.dir, name)) // Write reports the error
+			// Write reports an unreadable file, and one past the limit is generated data.
+			text, _ := usertext.ReadFileBytes(filepath.Join(a.Rules.dir, name), MaxFileBytes)
 			code.Write(text)
 		}
 	}

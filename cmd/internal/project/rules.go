@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/git-pkgs/gitignore"
@@ -60,6 +61,13 @@ var downloadDir = regexp.MustCompile(`^(app|driver)-\d{14}-\d{4,}(-\w+)*$`)
 // credentialText matches a private key, as in the JSON file of a service account, and the secret in the file of
 // `hearth spark properties`. Such files can have any name, but are never larger than maxCredentialBytes.
 var credentialText = regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY|(?m:^spark\.authenticate\.secret[ =])`)
+
+// hasCredentialText applies credentialText. It first looks for a literal of each alternative, which is a hundred times
+// faster than the regular expression.
+func hasCredentialText(text string) bool {
+	mayMatch := strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "spark.authenticate.secret")
+	return mayMatch && credentialText.MatchString(text)
+}
 
 const maxCredentialBytes = 64 << 10
 
@@ -180,15 +188,36 @@ func (r *Rules) check(name string) Reason {
 
 // checkEntry is check without the parents.
 func (r *Rules) checkEntry(name string) Reason {
-	location, base := filepath.Join(r.dir, name), strings.ToLower(path.Base(name))
-	info, err := os.Stat(location)
-	isDir := err == nil && info.IsDir()
+	return r.checkFound(name, r.lookUp(name))
+}
+
+// found is what the file system has under a name.
+type found struct {
+	location string
+	info     fs.FileInfo // of a link's target; nil if there is none
+	isLink   bool
+}
+
+func (r *Rules) lookUp(name string) found {
+	f := found{location: filepath.Join(r.dir, name)}
+	f.info, _ = os.Lstat(f.location)
+	f.isLink = f.info != nil && f.info.Mode()&fs.ModeSymlink != 0
+	if f.isLink {
+		f.info, _ = os.Stat(f.location)
+	}
+	return f
+}
+
+// checkFound is checkEntry for a caller that has already looked the name up.
+func (r *Rules) checkFound(name string, f found) Reason {
+	location, base := f.location, strings.ToLower(path.Base(name))
+	isDir := f.info != nil && f.info.IsDir()
 	switch {
 	case projectzip.Reserved(name), name == projectzip.SupportDir, !utf8.ValidString(name):
 		return BadName
 	case slices.Contains(r.included, name):
 		return ""
-	case r.toolState.MatchPath(base, isDir), isDir && isEnvironmentOrCache(location):
+	case isToolState(r.toolState, location, isDir):
 		return ToolState
 	case r.isHome && strings.HasPrefix(name, ".") && path.Dir(name) == ".": // every tool keeps its tokens there
 		return ToolState
@@ -202,17 +231,21 @@ func (r *Rules) checkEntry(name string) Reason {
 		return Credentials
 	case !r.isIncluded(name) && r.git.ignores(name, isDir):
 		return Ignored
-	case err == nil && holdsCredentials(info, func() (io.ReadCloser, error) { return os.Open(location) }):
+	case f.info != nil && holdsCredentials(f.info, func() (io.ReadCloser, error) { return open(location) }):
 		return Credentials
+	case f.isLink:
+		return r.checkLink(location)
 	}
-	return r.checkLink(location)
+	return ""
+}
+
+// open is os.Open with four system calls fewer. O_NONBLOCK means nothing for a regular file or a directory.
+func open(location string) (*os.File, error) {
+	return os.OpenFile(location, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
 // checkLink gives a symbolic link the fate of its target, because the archive gets a copy of the target.
 func (r *Rules) checkLink(location string) Reason {
-	if _, err := os.Readlink(location); err != nil {
-		return ""
-	}
 	target, err := filepath.EvalSymlinks(location)
 	if err != nil {
 		return Unreadable
@@ -225,6 +258,13 @@ func (r *Rules) checkLink(location string) Reason {
 		return ""
 	}
 	return OutsideLink
+}
+
+func isToolState(patterns *gitignore.Matcher, location string, isDir bool) bool {
+	if patterns.MatchPath(strings.ToLower(filepath.Base(location)), isDir) {
+		return true
+	}
+	return isDir && isEnvironmentOrCache(location)
 }
 
 func isEnvironmentOrCache(dir string) bool {
@@ -244,12 +284,21 @@ func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool
 	}
 	defer func() { _ = file.Close() }()
 	data, _ := io.ReadAll(file)
+	if IsKeytab(data) {
+		return true
+	}
 	text := usertext.Lenient(data)
 	if min(len(data), len(text)) > maxCredentialBytes {
 		return false
 	}
 	// Without its NUL bytes, ASCII can be found in any encoding, even in a file that mixes several.
-	return credentialText.MatchString(text) || credentialText.Match(bytes.ReplaceAll(data, []byte{0}, nil))
+	return hasCredentialText(text) || hasCredentialText(strings.ReplaceAll(string(data), "\x00", ""))
+}
+
+// IsKeytab reports whether data starts like a Kerberos keytab: with the format's version, and the length of an entry,
+// which is negative if the entry was removed.
+func IsKeytab(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("\x05\x02\x00\x00")) || bytes.HasPrefix(data, []byte("\x05\x02\xff\xff"))
 }
 
 func isCode(name string) bool { return path.Ext(name) == ".py" }

@@ -1,7 +1,6 @@
 package project
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -89,7 +88,7 @@ func ModuleCode(dir, module string) string {
 	name := strings.ReplaceAll(module, ".", "/")
 	for _, root := range []string{dir, filepath.Join(dir, "src")} {
 		for _, file := range []string{name + "/__main__.py", name + ".py"} {
-			if data, err := os.ReadFile(filepath.Join(root, file)); err == nil {
+			if data, err := usertext.ReadFileBytes(filepath.Join(root, file), MaxFileBytes); err == nil {
 				return usertext.Lenient(data)
 			}
 		}

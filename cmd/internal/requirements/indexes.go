@@ -122,7 +122,10 @@ func (r *Reader) machineSettings(hasDefault bool) (*settings, error) {
 	if err != nil || hasDefault {
 		return config, err
 	}
-	pip := r.pipSettings()
+	pip, err := r.pipSettings()
+	if err != nil {
+		return nil, err
+	}
 	pip.indexes = slices.DeleteFunc(pip.indexes, func(x index) bool { return x.Default && pypi.MatchString(x.URL) })
 	if main := config.defaultIndex(); main.URL != "" && !sameURL(main.URL, pip.defaultIndex().URL) {
 		// An index of pip's would then replace or outrank the one that uv uses.

@@ -7,9 +7,25 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 func TestReader_PassesOnTheIndexesOfThisMachine(t *testing.T) {
+	crlf := strings.NewReplacer("\n", "\r\n").Replace
+	for name, save := range map[string]func(string) string{
+		"clean":   func(text string) string { return text },
+		"Notepad": func(text string) string { return "\ufeff" + crlf(text) },
+		"PowerShell": func(text string) string {
+			encoded, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(crlf(text))
+			return encoded
+		},
+	} {
+		t.Run(name, func(t *testing.T) { testIndexesOfThisMachine(t, save) })
+	}
+}
+
+func testIndexesOfThisMachine(t *testing.T, save func(string) string) {
 	const (
 		pipConf, uvConf = ".config/pip/pip.conf", ".config/uv/uv.toml"
 		mirror          = "[global]\nindex-url = https://m"
@@ -55,7 +71,7 @@ func TestReader_PassesOnTheIndexesOfThisMachine(t *testing.T) {
 			const hideSystem = "[global]\nindex-url =\nextra-index-url =\nfind-links ="
 			for path, text := range map[string]string{"r": requirements, cmp.Or(tc.file, "unused"): tc.text, ".pip/pip.conf": hideSystem} {
 				_ = os.MkdirAll(filepath.Dir(path), 0o700)
-				if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				if err := os.WriteFile(path, []byte(save(text)), 0o600); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -218,7 +218,7 @@ func (p *pyproject) checkSources(dir string) error {
 // versionInUse returns the minor version of Python with which the user runs the project in dir, or "".
 func versionInUse(dir string) string {
 	for _, name := range []string{".python-version", ".venv/pyvenv.cfg"} {
-		text, _ := os.ReadFile(filepath.Join(dir, name)) // both are optional
+		text, _ := usertext.ReadSettings(filepath.Join(dir, name)) // a larger file names no version
 		if m := minorVersion.FindStringSubmatch(usertext.Lenient(text)); m != nil {
 			return m[1]
 		}

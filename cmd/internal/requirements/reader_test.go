@@ -52,7 +52,7 @@ func TestReader_LocalPackagesProjectsAndScripts(t *testing.T) {
 		"named again":            {files{"r": "my-lib>=1\nmy-lib @ file:" + pure, pure: lib}, "r", "|my_lib|a"},
 		"marker":                 {files{"r": pure + " ; os_name == 'nt'", pure: lib}, "r", "|my_lib os_name == 'nt'|a ; os_name == 'nt'"},
 		"wrong hash":             {files{"r": pure + " --hash=sha256:" + strings.Repeat("0", 64), pure: lib}, "r", "do not list"},
-		"only on workers":        {files{"r": "/nonexistent/a.whl\n-e /nonexistent"}, "r", "||/nonexistent/a.whl\n-e /nonexistent"},
+		"only on workers":        {files{"r": "/proc/none/a.whl\n-e /proc/none"}, "r", "||/proc/none/a.whl\n-e /proc/none"},
 		"for a Mac":              {files{"r": mac, mac: lib}, "r", "Linux workers cannot run"},
 		"compiled in place":      {files{"r": pure, pure: wheelWith("", "a.so", "Mach-O")}, "r", "cannot run (a.so)"},
 		"a library for each":     {files{"r": pure, pure: wheelWith("", "a.dylib", "", "a.so", "\x7fELF")}, "r", "|my_lib|# no packages"},

@@ -200,7 +200,7 @@ func checkNotPlanted(path string) error {
 func (r *Reader) netrcWith(location string) string {
 	parsed, err := url.Parse(location)
 	file := cmp.Or(r.getenv("NETRC"), r.getenv("HOME")+"/.netrc")
-	data, _ := os.ReadFile(file) // it is optional
+	data, _ := usertext.ReadSettings(file) // it serves only a warning
 	if err != nil || !slices.Contains(strings.Fields(usertext.Lenient(data)), parsed.Hostname()) {
 		return ""
 	}
@@ -214,11 +214,15 @@ func (r *Reader) configDirs() []string {
 }
 
 // pipSettings returns the settings of `pip install`. It does not need pip.
-func (r *Reader) pipSettings() *settings {
+func (r *Reader) pipSettings() (*settings, error) {
 	files := r.pipFiles()
 	var contents []map[string]string
 	for _, file := range files {
-		contents = append(contents, readINI(file))
+		data, err := usertext.ReadSettings(file)
+		if err != nil {
+			return nil, err
+		}
+		contents = append(contents, parseINI(data))
 	}
 	lookUp := func(key string) (index, string) {
 		variable := "PIP_" + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
@@ -245,7 +249,7 @@ func (r *Reader) pipSettings() *settings {
 		}
 		s.addAll(x, strings.Fields(value)...)
 	}
-	return s
+	return s, nil
 }
 
 // pipFiles returns the paths at which pip looks for its configuration on Linux and macOS, by precedence.
@@ -274,9 +278,8 @@ func (r *Reader) pipFiles() []string {
 	return files
 }
 
-// readINI returns the values of a pip.conf under keys such as "[global]index-url".
-func readINI(file string) map[string]string {
-	data, _ := os.ReadFile(file) // pip also skips a file that it cannot read
+// parseINI returns the values of a pip.conf under keys such as "[global]index-url".
+func parseINI(data []byte) map[string]string {
 	values := map[string]string{}
 	section, key, keyIndent := "", "", 0
 	for line := range strings.Lines(usertext.Lenient(data)) {

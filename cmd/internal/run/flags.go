@@ -2,7 +2,7 @@ package run
 
 import (
 	"fmt"
-	"strconv"
+	"strings"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -13,10 +13,10 @@ func ParseJobs(s string) (int, error) {
 	if s == "" || s == "100%" || s == "+0" {
 		return 0, nil
 	}
-	n, err := strconv.ParseUint(s, 10, 31)
-	if err != nil {
+	n, err := model.ParseInt(s)
+	if err != nil || strings.ContainsAny(s, "+-") {
 		return 0, fmt.Errorf("%w: %q: want a number of tasks; +N, -N, N%% and files are not supported",
 			model.ErrInvalid, s)
 	}
-	return int(n), nil
+	return n, nil
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
@@ -238,11 +239,36 @@ func (in *inputs) next() (record, error) {
 	}
 	var columns []string
 	for _, v := range values {
-		for _, column := range in.colsep.Split(v, -1) {
+		split, err := in.split(v)
+		if err != nil {
+			return record{}, err
+		}
+		for _, column := range split {
 			columns = append(columns, strings.Trim(column, " \t\n\v\f\r"))
 		}
 	}
 	return record{seq: in.seq, inputs: columns}, nil
+}
+
+// split divides an input into columns. A spreadsheet quotes each cell that contains its separator, so such a line is
+// read as CSV.
+func (in *inputs) split(line string) ([]string, error) {
+	columns := in.colsep.Split(line, -1)
+	separator := strings.ReplaceAll(in.colsep.String(), `\t`, "\t")
+	isCSV := slices.Contains([]string{",", ";", "\t"}, separator)
+	isQuoted := func(column string) bool { return strings.HasPrefix(strings.TrimLeft(column, " "), `"`) }
+	if !isCSV || !slices.ContainsFunc(columns, isQuoted) {
+		return columns, nil
+	}
+	r := csv.NewReader(strings.NewReader(line))
+	r.Comma = rune(separator[0])
+	r.TrimLeadingSpace = r.Comma != '\t' // it would also trim the tab after an empty cell
+	rows, err := r.ReadAll()
+	if err != nil || len(rows) != 1 {
+		return nil, fmt.Errorf("%w: input %d is not one row of CSV, because a quote is unpaired or a cell has several "+
+			"lines; correct it, or take quotes literally with --colsep '[%s]'", model.ErrInvalid, in.seq, in.colsep)
+	}
+	return rows[0], nil
 }
 
 // combination returns one input from each source, or io.EOF. The last source varies fastest.

@@ -87,7 +87,11 @@ func TestInputs_Sources(t *testing.T) {
 			"",
 			[][]string{{"1", "one", "x"}, {"1", "one", "y"}, {"2", "two", "x"}, {"2", "two", "y"}},
 		},
-		"columns": {Options{Colsep: ",+"}, "a,, b\n\nc,\n", [][]string{{"a", "b"}, {""}, {"c", ""}}},
+		"quoted cells":   {Options{Colsep: ","}, "\"a, b\",\"5\"\" disk\"\r\n5\" disk,c", [][]string{{"a, b", `5" disk`}, {`5" disk`, "c"}}},
+		"after a space":  {Options{Colsep: ","}, `a, "b,c"`, [][]string{{"a", "b,c"}}},
+		"quoted in TSV":  {Options{Colsep: `\t`}, "\"a\tb\"\tc", [][]string{{"a\tb", "c"}}},
+		"literal quotes": {Options{Colsep: "[,]"}, `"a,b"`, [][]string{{`"a`, `b"`}}},
+		"columns":        {Options{Colsep: ",+"}, "a,, b\n\nc,\n", [][]string{{"a", "b"}, {""}, {"c", ""}}},
 	} {
 		got, err := all(t, c.o, c.stdin)
 		if diff := cmp.Diff(c.want, got); diff != "" || err != nil {
@@ -109,6 +113,7 @@ func TestInputs_RejectsInvalid(t *testing.T) {
 		"only an empty list":         {Options{Sources: lists(nil)}, "a\n", model.ErrInvalid},
 		"product with an empty file": {Options{Sources: []Source{{File: "-"}, {Args: numbers(2)}}}, "", model.ErrInvalid},
 		"an enormous line":           {Options{}, strings.Repeat("x", MaxInputBytes+2), model.ErrTooLarge},
+		"a cell of two lines":        {Options{Colsep: ";"}, "\"a\nb\";c\n", model.ErrInvalid},
 		"a NUL in a line":            {Options{}, "a\x00b\n", model.ErrInvalid},
 		"too many combinations":      {Options{Sources: lists(wide, wide)}, "", model.ErrTooLarge},
 	} {

@@ -208,3 +208,12 @@ func Quote(s string) string {
 	quoted := "'" + strings.ReplaceAll(s, "'", `'"'"'`) + "'"
 	return strings.TrimSuffix(strings.TrimPrefix(quoted, "''"), "''")
 }
+
+// QuoteAll returns argv as a command line for a shell.
+func QuoteAll(argv []string) string {
+	words := make([]string, len(argv))
+	for i, arg := range argv {
+		words[i] = Quote(arg)
+	}
+	return strings.Join(words, " ")
+}

@@ -50,7 +50,7 @@ func (w *world) claim(wave []model.Claim) error {
 		if v := res.Placements[0]; v.Rejection != model.RejectNone {
 			return fmt.Errorf("%w: %s", ErrRejected, v.Text)
 		}
-		if !c.Pause {
+		if c.Kind != model.ClaimPause {
 			continue
 		}
 		if err := w.reportIdle(c.Victims); err != nil {
@@ -81,7 +81,7 @@ func (w *world) preempt(step *Step, wave []model.Claim) error {
 	}
 	var victims []*model.Executor
 	for _, c := range wave {
-		if c.Pause || c.Resume {
+		if c.Kind == model.ClaimPause || c.Kind == model.ClaimResume {
 			continue
 		}
 		for _, v := range c.Victims {

@@ -1665,7 +1665,9 @@ type RerunRequest struct {
 	// A job's ID, a unique prefix or a name. The name of a schedule selects the run of its latest due time.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Makes retries safe: the same user sending the same request again gets the same job.
-	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Set if the schedules that run after the job's schedule are not to follow.
+	Only          bool `protobuf:"varint,3,opt,name=only,proto3" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1712,6 +1714,13 @@ func (x *RerunRequest) GetRequestId() string {
 		return x.RequestId
 	}
 	return ""
+}
+
+func (x *RerunRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
 }
 
 // Values that look like passwords are masked.
@@ -1977,6 +1986,8 @@ type SetScheduleRequest struct {
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	// It must have a name, and cannot set service, replace or request_id.
 	Job *SubmitRequest `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
+	// In place of cron and time_zone: your schedule after each success of which this one runs, for the same due time.
+	After string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
 	// Makes retries safe: the same user sending the same request again does not undo a later update.
 	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2032,6 +2043,13 @@ func (x *SetScheduleRequest) GetJob() *SubmitRequest {
 		return x.Job
 	}
 	return nil
+}
+
+func (x *SetScheduleRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
 }
 
 func (x *SetScheduleRequest) GetRequestId() string {
@@ -2281,7 +2299,14 @@ type RunScheduleRequest struct {
 	// The job's name. If it is ".", ".." or "/" followed by any number of "~", append one more "~".
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Makes retries safe: the same user sending the same request again gets the same job.
-	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// A past due time or its date, in the schedule's time zone. By default, the run is for the present time.
+	For string `protobuf:"bytes,4,opt,name=for,proto3" json:"for,omitempty"`
+	// The first and the last date or time of a backfill. Its response has no ID.
+	From string `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
+	To   string `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
+	// Set if the schedules that run after this one are not to follow.
+	Only          bool `protobuf:"varint,7,opt,name=only,proto3" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2335,6 +2360,34 @@ func (x *RunScheduleRequest) GetRequestId() string {
 		return x.RequestId
 	}
 	return ""
+}
+
+func (x *RunScheduleRequest) GetFor() string {
+	if x != nil {
+		return x.For
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
 }
 
 type ChangeScheduleResponse struct {
@@ -2435,8 +2488,12 @@ type Schedule struct {
 	// The latest first.
 	Runs []*Run `protobuf:"bytes,10,rep,name=runs,proto3" json:"runs,omitempty"`
 	// As in Job.
-	Kind          string `protobuf:"bytes,11,opt,name=kind,proto3" json:"kind,omitempty"`
-	DeployMode    string `protobuf:"bytes,12,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	Kind       string `protobuf:"bytes,11,opt,name=kind,proto3" json:"kind,omitempty"`
+	DeployMode string `protobuf:"bytes,12,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	// The schedule after which this one runs, if any. Then cron and time_zone are those of the chain's first step.
+	After string `protobuf:"bytes,13,opt,name=after,proto3" json:"after,omitempty"`
+	// The latest backfill, if there was one.
+	Backfill      *Backfill `protobuf:"bytes,14,opt,name=backfill,proto3" json:"backfill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2555,6 +2612,99 @@ func (x *Schedule) GetDeployMode() string {
 	return ""
 }
 
+func (x *Schedule) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *Schedule) GetBackfill() *Backfill {
+	if x != nil {
+		return x.Backfill
+	}
+	return nil
+}
+
+type Backfill struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ACTIVE, FINISHED, or the state of the run that has stopped the backfill.
+	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// The number of its due times, and of those that have begun.
+	Count   int32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Started int32 `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
+	// The latest due time that has begun, and the last of the range.
+	CurrentAt     string `protobuf:"bytes,4,opt,name=current_at,json=currentAt,proto3" json:"current_at,omitempty"`
+	LastAt        string `protobuf:"bytes,5,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backfill) Reset() {
+	*x = Backfill{}
+	mi := &file_api_v1_api_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backfill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backfill) ProtoMessage() {}
+
+func (x *Backfill) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
+func (*Backfill) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *Backfill) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Backfill) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Backfill) GetStarted() int32 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *Backfill) GetCurrentAt() string {
+	if x != nil {
+		return x.CurrentAt
+	}
+	return ""
+}
+
+func (x *Backfill) GetLastAt() string {
+	if x != nil {
+		return x.LastAt
+	}
+	return ""
+}
+
 // One run, or consecutive due times that have no run for the same reason.
 type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2579,7 +2729,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_api_v1_api_proto_msgTypes[30]
+	mi := &file_api_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2741,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[30]
+	mi := &file_api_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2754,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Run) GetId() string {
@@ -2671,7 +2821,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_api_v1_api_proto_msgTypes[31]
+	mi := &file_api_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2683,7 +2833,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[31]
+	mi := &file_api_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2696,7 +2846,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 type ListWorkersResponse struct {
@@ -2708,7 +2858,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[32]
+	mi := &file_api_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2870,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[32]
+	mi := &file_api_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2883,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -2761,7 +2911,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_api_v1_api_proto_msgTypes[33]
+	mi := &file_api_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +2923,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[33]
+	mi := &file_api_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +2936,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Worker) GetId() string {
@@ -2861,7 +3011,7 @@ type ErrorResponse struct {
 
 func (x *ErrorResponse) Reset() {
 	*x = ErrorResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[34]
+	mi := &file_api_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2873,7 +3023,7 @@ func (x *ErrorResponse) String() string {
 func (*ErrorResponse) ProtoMessage() {}
 
 func (x *ErrorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[34]
+	mi := &file_api_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2886,7 +3036,7 @@ func (x *ErrorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorResponse.ProtoReflect.Descriptor instead.
 func (*ErrorResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ErrorResponse) GetError() *Error {
@@ -2908,7 +3058,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_api_v1_api_proto_msgTypes[35]
+	mi := &file_api_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3070,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[35]
+	mi := &file_api_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3083,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Error) GetCode() string {
@@ -3142,11 +3292,12 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06follow\x18\x06 \x01(\bR\x06follow\"\"\n" +
 	"\fLogsResponse\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\tR\x04text\"=\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\"Q\n" +
 	"\fRerunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\tR\trequestId\"\x8e\x02\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\x12\x12\n" +
+	"\x04only\x18\x03 \x01(\bR\x04only\"\x8e\x02\n" +
 	"\n" +
 	"Submission\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -3167,11 +3318,12 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\bwebhooks\x18\x01 \x03(\v2\x16.hearth.api.v1.WebhookR\bwebhooks\"7\n" +
 	"\aWebhook\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\apending\x18\x02 \x01(\x05R\apending\"\x94\x01\n" +
+	"\apending\x18\x02 \x01(\x05R\apending\"\xaa\x01\n" +
 	"\x12SetScheduleRequest\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12.\n" +
-	"\x03job\x18\x03 \x01(\v2\x1c.hearth.api.v1.SubmitRequestR\x03job\x12\x1d\n" +
+	"\x03job\x18\x03 \x01(\v2\x1c.hearth.api.v1.SubmitRequestR\x03job\x12\x14\n" +
+	"\x05after\x18\x06 \x01(\tR\x05after\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\"\x85\x01\n" +
 	"\x13SetScheduleResponse\x123\n" +
@@ -3189,15 +3341,19 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"5\n" +
 	"\vScheduleRef\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"[\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xa5\x01\n" +
 	"\x12RunScheduleRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\"\x18\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\x12\x10\n" +
+	"\x03for\x18\x04 \x01(\tR\x03for\x12\x12\n" +
+	"\x04from\x18\x05 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x06 \x01(\tR\x02to\x12\x12\n" +
+	"\x04only\x18\a \x01(\bR\x04only\"\x18\n" +
 	"\x16ChangeScheduleResponse\"M\n" +
 	"\x16ScheduleStatusResponse\x123\n" +
-	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\"\xc8\x02\n" +
+	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\"\x93\x03\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -3212,7 +3368,16 @@ const file_api_v1_api_proto_rawDesc = "" +
 	" \x03(\v2\x12.hearth.api.v1.RunR\x04runs\x12\x12\n" +
 	"\x04kind\x18\v \x01(\tR\x04kind\x12\x1f\n" +
 	"\vdeploy_mode\x18\f \x01(\tR\n" +
-	"deployMode\"\xc7\x01\n" +
+	"deployMode\x12\x14\n" +
+	"\x05after\x18\r \x01(\tR\x05after\x123\n" +
+	"\bbackfill\x18\x0e \x01(\v2\x17.hearth.api.v1.BackfillR\bbackfill\"\x88\x01\n" +
+	"\bBackfill\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x05R\x05count\x12\x18\n" +
+	"\astarted\x18\x03 \x01(\x05R\astarted\x12\x1d\n" +
+	"\n" +
+	"current_at\x18\x04 \x01(\tR\tcurrentAt\x12\x17\n" +
+	"\alast_at\x18\x05 \x01(\tR\x06lastAt\"\xc7\x01\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -3279,7 +3444,7 @@ func file_api_v1_api_proto_rawDescGZIP() []byte {
 	return file_api_v1_api_proto_rawDescData
 }
 
-var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_api_v1_api_proto_goTypes = []any{
 	(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
 	(*SparkApplication)(nil),       // 1: hearth.api.v1.SparkApplication
@@ -3311,31 +3476,32 @@ var file_api_v1_api_proto_goTypes = []any{
 	(*ChangeScheduleResponse)(nil), // 27: hearth.api.v1.ChangeScheduleResponse
 	(*ScheduleStatusResponse)(nil), // 28: hearth.api.v1.ScheduleStatusResponse
 	(*Schedule)(nil),               // 29: hearth.api.v1.Schedule
-	(*Run)(nil),                    // 30: hearth.api.v1.Run
-	(*ListWorkersRequest)(nil),     // 31: hearth.api.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),    // 32: hearth.api.v1.ListWorkersResponse
-	(*Worker)(nil),                 // 33: hearth.api.v1.Worker
-	(*ErrorResponse)(nil),          // 34: hearth.api.v1.ErrorResponse
-	(*Error)(nil),                  // 35: hearth.api.v1.Error
-	nil,                            // 36: hearth.api.v1.SubmitRequest.ResourcesEntry
-	nil,                            // 37: hearth.api.v1.SubmitRequest.EnvEntry
-	nil,                            // 38: hearth.api.v1.SubmitRequest.FilesEntry
-	nil,                            // 39: hearth.api.v1.SubmitRequest.RequireEntry
-	nil,                            // 40: hearth.api.v1.SubmitRequest.PreferEntry
-	nil,                            // 41: hearth.api.v1.SubmitRequest.SecretsEntry
-	nil,                            // 42: hearth.api.v1.SparkApplication.ConfEntry
-	nil,                            // 43: hearth.api.v1.Job.RequireEntry
-	nil,                            // 44: hearth.api.v1.Worker.LabelsEntry
+	(*Backfill)(nil),               // 30: hearth.api.v1.Backfill
+	(*Run)(nil),                    // 31: hearth.api.v1.Run
+	(*ListWorkersRequest)(nil),     // 32: hearth.api.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),    // 33: hearth.api.v1.ListWorkersResponse
+	(*Worker)(nil),                 // 34: hearth.api.v1.Worker
+	(*ErrorResponse)(nil),          // 35: hearth.api.v1.ErrorResponse
+	(*Error)(nil),                  // 36: hearth.api.v1.Error
+	nil,                            // 37: hearth.api.v1.SubmitRequest.ResourcesEntry
+	nil,                            // 38: hearth.api.v1.SubmitRequest.EnvEntry
+	nil,                            // 39: hearth.api.v1.SubmitRequest.FilesEntry
+	nil,                            // 40: hearth.api.v1.SubmitRequest.RequireEntry
+	nil,                            // 41: hearth.api.v1.SubmitRequest.PreferEntry
+	nil,                            // 42: hearth.api.v1.SubmitRequest.SecretsEntry
+	nil,                            // 43: hearth.api.v1.SparkApplication.ConfEntry
+	nil,                            // 44: hearth.api.v1.Job.RequireEntry
+	nil,                            // 45: hearth.api.v1.Worker.LabelsEntry
 }
 var file_api_v1_api_proto_depIdxs = []int32{
-	36, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
-	37, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
-	38, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
-	39, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
-	40, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
-	41, // 5: hearth.api.v1.SubmitRequest.secrets:type_name -> hearth.api.v1.SubmitRequest.SecretsEntry
+	37, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
+	38, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
+	39, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
+	40, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
+	41, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
+	42, // 5: hearth.api.v1.SubmitRequest.secrets:type_name -> hearth.api.v1.SubmitRequest.SecretsEntry
 	1,  // 6: hearth.api.v1.SubmitRequest.spark:type_name -> hearth.api.v1.SparkApplication
-	42, // 7: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
+	43, // 7: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
 	10, // 8: hearth.api.v1.ListResponse.jobs:type_name -> hearth.api.v1.Job
 	10, // 9: hearth.api.v1.StatusResponse.job:type_name -> hearth.api.v1.Job
 	8,  // 10: hearth.api.v1.Explanation.reasons:type_name -> hearth.api.v1.Reason
@@ -3344,57 +3510,58 @@ var file_api_v1_api_proto_depIdxs = []int32{
 	13, // 13: hearth.api.v1.Job.attempts:type_name -> hearth.api.v1.Process
 	13, // 14: hearth.api.v1.Job.executors:type_name -> hearth.api.v1.Process
 	12, // 15: hearth.api.v1.Job.allocated:type_name -> hearth.api.v1.Amount
-	43, // 16: hearth.api.v1.Job.require:type_name -> hearth.api.v1.Job.RequireEntry
+	44, // 16: hearth.api.v1.Job.require:type_name -> hearth.api.v1.Job.RequireEntry
 	20, // 17: hearth.api.v1.ListWebhooksResponse.webhooks:type_name -> hearth.api.v1.Webhook
 	0,  // 18: hearth.api.v1.SetScheduleRequest.job:type_name -> hearth.api.v1.SubmitRequest
 	29, // 19: hearth.api.v1.SetScheduleResponse.schedule:type_name -> hearth.api.v1.Schedule
 	29, // 20: hearth.api.v1.ListSchedulesResponse.schedules:type_name -> hearth.api.v1.Schedule
 	29, // 21: hearth.api.v1.ScheduleStatusResponse.schedule:type_name -> hearth.api.v1.Schedule
-	30, // 22: hearth.api.v1.Schedule.runs:type_name -> hearth.api.v1.Run
-	33, // 23: hearth.api.v1.ListWorkersResponse.workers:type_name -> hearth.api.v1.Worker
-	44, // 24: hearth.api.v1.Worker.labels:type_name -> hearth.api.v1.Worker.LabelsEntry
-	35, // 25: hearth.api.v1.ErrorResponse.error:type_name -> hearth.api.v1.Error
-	0,  // 26: hearth.api.v1.Jobs.Submit:input_type -> hearth.api.v1.SubmitRequest
-	4,  // 27: hearth.api.v1.Jobs.List:input_type -> hearth.api.v1.ListRequest
-	2,  // 28: hearth.api.v1.Jobs.Status:input_type -> hearth.api.v1.JobRef
-	2,  // 29: hearth.api.v1.Jobs.Why:input_type -> hearth.api.v1.JobRef
-	3,  // 30: hearth.api.v1.Jobs.Kill:input_type -> hearth.api.v1.KillRequest
-	16, // 31: hearth.api.v1.Jobs.Rerun:input_type -> hearth.api.v1.RerunRequest
-	2,  // 32: hearth.api.v1.Jobs.JobSubmission:input_type -> hearth.api.v1.JobRef
-	18, // 33: hearth.api.v1.Jobs.ListWebhooks:input_type -> hearth.api.v1.ListWebhooksRequest
-	14, // 34: hearth.api.v1.Jobs.Logs:input_type -> hearth.api.v1.LogsRequest
-	21, // 35: hearth.api.v1.Schedules.SetSchedule:input_type -> hearth.api.v1.SetScheduleRequest
-	23, // 36: hearth.api.v1.Schedules.ListSchedules:input_type -> hearth.api.v1.ListSchedulesRequest
-	25, // 37: hearth.api.v1.Schedules.ScheduleStatus:input_type -> hearth.api.v1.ScheduleRef
-	25, // 38: hearth.api.v1.Schedules.ScheduleSubmission:input_type -> hearth.api.v1.ScheduleRef
-	26, // 39: hearth.api.v1.Schedules.RunSchedule:input_type -> hearth.api.v1.RunScheduleRequest
-	25, // 40: hearth.api.v1.Schedules.PauseSchedule:input_type -> hearth.api.v1.ScheduleRef
-	25, // 41: hearth.api.v1.Schedules.ResumeSchedule:input_type -> hearth.api.v1.ScheduleRef
-	25, // 42: hearth.api.v1.Schedules.DeleteSchedule:input_type -> hearth.api.v1.ScheduleRef
-	31, // 43: hearth.api.v1.Workers.ListWorkers:input_type -> hearth.api.v1.ListWorkersRequest
-	2,  // 44: hearth.api.v1.Jobs.Submit:output_type -> hearth.api.v1.JobRef
-	5,  // 45: hearth.api.v1.Jobs.List:output_type -> hearth.api.v1.ListResponse
-	6,  // 46: hearth.api.v1.Jobs.Status:output_type -> hearth.api.v1.StatusResponse
-	7,  // 47: hearth.api.v1.Jobs.Why:output_type -> hearth.api.v1.Explanation
-	2,  // 48: hearth.api.v1.Jobs.Kill:output_type -> hearth.api.v1.JobRef
-	2,  // 49: hearth.api.v1.Jobs.Rerun:output_type -> hearth.api.v1.JobRef
-	17, // 50: hearth.api.v1.Jobs.JobSubmission:output_type -> hearth.api.v1.Submission
-	19, // 51: hearth.api.v1.Jobs.ListWebhooks:output_type -> hearth.api.v1.ListWebhooksResponse
-	15, // 52: hearth.api.v1.Jobs.Logs:output_type -> hearth.api.v1.LogsResponse
-	22, // 53: hearth.api.v1.Schedules.SetSchedule:output_type -> hearth.api.v1.SetScheduleResponse
-	24, // 54: hearth.api.v1.Schedules.ListSchedules:output_type -> hearth.api.v1.ListSchedulesResponse
-	28, // 55: hearth.api.v1.Schedules.ScheduleStatus:output_type -> hearth.api.v1.ScheduleStatusResponse
-	17, // 56: hearth.api.v1.Schedules.ScheduleSubmission:output_type -> hearth.api.v1.Submission
-	2,  // 57: hearth.api.v1.Schedules.RunSchedule:output_type -> hearth.api.v1.JobRef
-	27, // 58: hearth.api.v1.Schedules.PauseSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
-	27, // 59: hearth.api.v1.Schedules.ResumeSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
-	27, // 60: hearth.api.v1.Schedules.DeleteSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
-	32, // 61: hearth.api.v1.Workers.ListWorkers:output_type -> hearth.api.v1.ListWorkersResponse
-	44, // [44:62] is the sub-list for method output_type
-	26, // [26:44] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	31, // 22: hearth.api.v1.Schedule.runs:type_name -> hearth.api.v1.Run
+	30, // 23: hearth.api.v1.Schedule.backfill:type_name -> hearth.api.v1.Backfill
+	34, // 24: hearth.api.v1.ListWorkersResponse.workers:type_name -> hearth.api.v1.Worker
+	45, // 25: hearth.api.v1.Worker.labels:type_name -> hearth.api.v1.Worker.LabelsEntry
+	36, // 26: hearth.api.v1.ErrorResponse.error:type_name -> hearth.api.v1.Error
+	0,  // 27: hearth.api.v1.Jobs.Submit:input_type -> hearth.api.v1.SubmitRequest
+	4,  // 28: hearth.api.v1.Jobs.List:input_type -> hearth.api.v1.ListRequest
+	2,  // 29: hearth.api.v1.Jobs.Status:input_type -> hearth.api.v1.JobRef
+	2,  // 30: hearth.api.v1.Jobs.Why:input_type -> hearth.api.v1.JobRef
+	3,  // 31: hearth.api.v1.Jobs.Kill:input_type -> hearth.api.v1.KillRequest
+	16, // 32: hearth.api.v1.Jobs.Rerun:input_type -> hearth.api.v1.RerunRequest
+	2,  // 33: hearth.api.v1.Jobs.JobSubmission:input_type -> hearth.api.v1.JobRef
+	18, // 34: hearth.api.v1.Jobs.ListWebhooks:input_type -> hearth.api.v1.ListWebhooksRequest
+	14, // 35: hearth.api.v1.Jobs.Logs:input_type -> hearth.api.v1.LogsRequest
+	21, // 36: hearth.api.v1.Schedules.SetSchedule:input_type -> hearth.api.v1.SetScheduleRequest
+	23, // 37: hearth.api.v1.Schedules.ListSchedules:input_type -> hearth.api.v1.ListSchedulesRequest
+	25, // 38: hearth.api.v1.Schedules.ScheduleStatus:input_type -> hearth.api.v1.ScheduleRef
+	25, // 39: hearth.api.v1.Schedules.ScheduleSubmission:input_type -> hearth.api.v1.ScheduleRef
+	26, // 40: hearth.api.v1.Schedules.RunSchedule:input_type -> hearth.api.v1.RunScheduleRequest
+	25, // 41: hearth.api.v1.Schedules.PauseSchedule:input_type -> hearth.api.v1.ScheduleRef
+	25, // 42: hearth.api.v1.Schedules.ResumeSchedule:input_type -> hearth.api.v1.ScheduleRef
+	25, // 43: hearth.api.v1.Schedules.DeleteSchedule:input_type -> hearth.api.v1.ScheduleRef
+	32, // 44: hearth.api.v1.Workers.ListWorkers:input_type -> hearth.api.v1.ListWorkersRequest
+	2,  // 45: hearth.api.v1.Jobs.Submit:output_type -> hearth.api.v1.JobRef
+	5,  // 46: hearth.api.v1.Jobs.List:output_type -> hearth.api.v1.ListResponse
+	6,  // 47: hearth.api.v1.Jobs.Status:output_type -> hearth.api.v1.StatusResponse
+	7,  // 48: hearth.api.v1.Jobs.Why:output_type -> hearth.api.v1.Explanation
+	2,  // 49: hearth.api.v1.Jobs.Kill:output_type -> hearth.api.v1.JobRef
+	2,  // 50: hearth.api.v1.Jobs.Rerun:output_type -> hearth.api.v1.JobRef
+	17, // 51: hearth.api.v1.Jobs.JobSubmission:output_type -> hearth.api.v1.Submission
+	19, // 52: hearth.api.v1.Jobs.ListWebhooks:output_type -> hearth.api.v1.ListWebhooksResponse
+	15, // 53: hearth.api.v1.Jobs.Logs:output_type -> hearth.api.v1.LogsResponse
+	22, // 54: hearth.api.v1.Schedules.SetSchedule:output_type -> hearth.api.v1.SetScheduleResponse
+	24, // 55: hearth.api.v1.Schedules.ListSchedules:output_type -> hearth.api.v1.ListSchedulesResponse
+	28, // 56: hearth.api.v1.Schedules.ScheduleStatus:output_type -> hearth.api.v1.ScheduleStatusResponse
+	17, // 57: hearth.api.v1.Schedules.ScheduleSubmission:output_type -> hearth.api.v1.Submission
+	2,  // 58: hearth.api.v1.Schedules.RunSchedule:output_type -> hearth.api.v1.JobRef
+	27, // 59: hearth.api.v1.Schedules.PauseSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	27, // 60: hearth.api.v1.Schedules.ResumeSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	27, // 61: hearth.api.v1.Schedules.DeleteSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	33, // 62: hearth.api.v1.Workers.ListWorkers:output_type -> hearth.api.v1.ListWorkersResponse
+	45, // [45:63] is the sub-list for method output_type
+	27, // [27:45] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_api_v1_api_proto_init() }
@@ -3409,7 +3576,7 @@ func file_api_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_v1_api_proto_rawDesc), len(file_api_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -2441,6 +2441,7 @@ type Grant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Kill          bool                   `protobuf:"varint,2,opt,name=kill,proto3" json:"kill,omitempty"`
+	Run           bool                   `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2485,6 +2486,13 @@ func (x *Grant) GetName() string {
 func (x *Grant) GetKill() bool {
 	if x != nil {
 		return x.Kill
+	}
+	return false
+}
+
+func (x *Grant) GetRun() bool {
+	if x != nil {
+		return x.Run
 	}
 	return false
 }
@@ -4819,10 +4827,11 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12.\n" +
 	"\x05users\x18\x03 \x03(\v2\x18.hearth.cluster.v1.GrantR\x05users\x120\n" +
-	"\x06queues\x18\x04 \x03(\v2\x18.hearth.cluster.v1.GrantR\x06queues\"/\n" +
+	"\x06queues\x18\x04 \x03(\v2\x18.hearth.cluster.v1.GrantR\x06queues\"A\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04kill\x18\x02 \x01(\bR\x04kill\"\xfd\x01\n" +
+	"\x04kill\x18\x02 \x01(\bR\x04kill\x12\x10\n" +
+	"\x03run\x18\x03 \x01(\bR\x03run\"\xfd\x01\n" +
 	"\rStalenessView\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +

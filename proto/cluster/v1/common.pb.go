@@ -1713,7 +1713,10 @@ type LogRequest struct {
 	// For the streams "file-list" and "file": a path relative to the process's directory, of at most 4096 bytes.
 	Path []byte `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`
 	// For the stream "file": the version in the file list.
-	Version       int64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
+	Version int64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
+	// For the stream "file": further files to send after that one, in the format of a file list and of at most 64 KiB.
+	// A byte 1 follows each. The worker may stop anywhere among them.
+	NextFiles     []byte `protobuf:"bytes,7,opt,name=next_files,json=nextFiles,proto3" json:"next_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1788,6 +1791,13 @@ func (x *LogRequest) GetVersion() int64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *LogRequest) GetNextFiles() []byte {
+	if x != nil {
+		return x.NextFiles
+	}
+	return nil
 }
 
 type LogChunk struct {
@@ -2164,7 +2174,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\fR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xb4\x01\n" +
+	"executable\"\xd3\x01\n" +
 	"\n" +
 	"LogRequest\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x16\n" +
@@ -2172,7 +2182,9 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x12R\x06offset\x12\x16\n" +
 	"\x06follow\x18\x04 \x01(\bR\x06follow\x12\x12\n" +
 	"\x04path\x18\x05 \x01(\fR\x04path\x12\x18\n" +
-	"\aversion\x18\x06 \x01(\x03R\aversion\"t\n" +
+	"\aversion\x18\x06 \x01(\x03R\aversion\x12\x1d\n" +
+	"\n" +
+	"next_files\x18\a \x01(\fR\tnextFiles\"t\n" +
 	"\bLogChunk\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1c\n" +

@@ -28,6 +28,7 @@ type SetScheduleRequest struct {
 	Submission    *JobSpec               `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
 	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
 	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	After         string                 `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +84,89 @@ func (x *SetScheduleRequest) GetTimeZone() string {
 	return ""
 }
 
+func (x *SetScheduleRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+type RunScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *ScheduleRef           `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	For           string                 `protobuf:"bytes,2,opt,name=for,proto3" json:"for,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	Only          bool                   `protobuf:"varint,5,opt,name=only,proto3" json:"only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunScheduleRequest) Reset() {
+	*x = RunScheduleRequest{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunScheduleRequest) ProtoMessage() {}
+
+func (x *RunScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunScheduleRequest.ProtoReflect.Descriptor instead.
+func (*RunScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RunScheduleRequest) GetSchedule() *ScheduleRef {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *RunScheduleRequest) GetFor() string {
+	if x != nil {
+		return x.For
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *RunScheduleRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
 type SetScheduleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *ScheduleView          `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
@@ -96,7 +180,7 @@ type SetScheduleResponse struct {
 
 func (x *SetScheduleResponse) Reset() {
 	*x = SetScheduleResponse{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -108,7 +192,7 @@ func (x *SetScheduleResponse) String() string {
 func (*SetScheduleResponse) ProtoMessage() {}
 
 func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[1]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -121,7 +205,7 @@ func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheduleResponse.ProtoReflect.Descriptor instead.
 func (*SetScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SetScheduleResponse) GetSchedule() *ScheduleView {
@@ -169,7 +253,7 @@ type ScheduleRef struct {
 
 func (x *ScheduleRef) Reset() {
 	*x = ScheduleRef{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -181,7 +265,7 @@ func (x *ScheduleRef) String() string {
 func (*ScheduleRef) ProtoMessage() {}
 
 func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -194,7 +278,7 @@ func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRef.ProtoReflect.Descriptor instead.
 func (*ScheduleRef) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ScheduleRef) GetUser() string {
@@ -221,7 +305,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -233,7 +317,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -246,7 +330,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ChangeScheduleRequest) GetSchedule() *ScheduleRef {
@@ -275,7 +359,7 @@ type SchedulesRequest struct {
 
 func (x *SchedulesRequest) Reset() {
 	*x = SchedulesRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -287,7 +371,7 @@ func (x *SchedulesRequest) String() string {
 func (*SchedulesRequest) ProtoMessage() {}
 
 func (x *SchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -300,7 +384,7 @@ func (x *SchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulesRequest.ProtoReflect.Descriptor instead.
 func (*SchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SchedulesRequest) GetUser() string {
@@ -336,7 +420,7 @@ type SchedulesView struct {
 
 func (x *SchedulesView) Reset() {
 	*x = SchedulesView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +432,7 @@ func (x *SchedulesView) String() string {
 func (*SchedulesView) ProtoMessage() {}
 
 func (x *SchedulesView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +445,7 @@ func (x *SchedulesView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulesView.ProtoReflect.Descriptor instead.
 func (*SchedulesView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SchedulesView) GetVersion() int64 {
@@ -409,13 +493,17 @@ type ScheduleView struct {
 	LastSuccessAt string                 `protobuf:"bytes,12,opt,name=last_success_at,json=lastSuccessAt,proto3" json:"last_success_at,omitempty"`
 	Problems      []string               `protobuf:"bytes,13,rep,name=problems,proto3" json:"problems,omitempty"`
 	Runs          []*RunView             `protobuf:"bytes,14,rep,name=runs,proto3" json:"runs,omitempty"`
+	After         string                 `protobuf:"bytes,16,opt,name=after,proto3" json:"after,omitempty"`
+	Queued        []string               `protobuf:"bytes,17,rep,name=queued,proto3" json:"queued,omitempty"`
+	Backfill      *BackfillView          `protobuf:"bytes,18,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	Chain         *ChainView             `protobuf:"bytes,19,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScheduleView) Reset() {
 	*x = ScheduleView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +515,7 @@ func (x *ScheduleView) String() string {
 func (*ScheduleView) ProtoMessage() {}
 
 func (x *ScheduleView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +528,7 @@ func (x *ScheduleView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleView.ProtoReflect.Descriptor instead.
 func (*ScheduleView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ScheduleView) GetVersion() int64 {
@@ -548,6 +636,366 @@ func (x *ScheduleView) GetRuns() []*RunView {
 	return nil
 }
 
+func (x *ScheduleView) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ScheduleView) GetQueued() []string {
+	if x != nil {
+		return x.Queued
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetBackfill() *BackfillView {
+	if x != nil {
+		return x.Backfill
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetChain() *ChainView {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+type BackfillView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Started       int64                  `protobuf:"varint,4,opt,name=started,proto3" json:"started,omitempty"`
+	Only          bool                   `protobuf:"varint,5,opt,name=only,proto3" json:"only,omitempty"`
+	CurrentAt     string                 `protobuf:"bytes,6,opt,name=current_at,json=currentAt,proto3" json:"current_at,omitempty"`
+	NextAt        string                 `protobuf:"bytes,7,opt,name=next_at,json=nextAt,proto3" json:"next_at,omitempty"`
+	LastAt        string                 `protobuf:"bytes,8,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
+	StoppedBy     string                 `protobuf:"bytes,9,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedByRun  string                 `protobuf:"bytes,10,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackfillView) Reset() {
+	*x = BackfillView{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackfillView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackfillView) ProtoMessage() {}
+
+func (x *BackfillView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackfillView.ProtoReflect.Descriptor instead.
+func (*BackfillView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *BackfillView) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *BackfillView) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *BackfillView) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *BackfillView) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *BackfillView) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *BackfillView) GetCurrentAt() string {
+	if x != nil {
+		return x.CurrentAt
+	}
+	return ""
+}
+
+func (x *BackfillView) GetNextAt() string {
+	if x != nil {
+		return x.NextAt
+	}
+	return ""
+}
+
+func (x *BackfillView) GetLastAt() string {
+	if x != nil {
+		return x.LastAt
+	}
+	return ""
+}
+
+func (x *BackfillView) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *BackfillView) GetStoppedByRun() string {
+	if x != nil {
+		return x.StoppedByRun
+	}
+	return ""
+}
+
+type ChainView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Steps         []*ChainStep           `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	Rows          []*ChainRow            `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChainView) Reset() {
+	*x = ChainView{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChainView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChainView) ProtoMessage() {}
+
+func (x *ChainView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChainView.ProtoReflect.Descriptor instead.
+func (*ChainView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ChainView) GetSteps() []*ChainStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *ChainView) GetRows() []*ChainRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+type ChainStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	After         string                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	Paused        bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChainStep) Reset() {
+	*x = ChainStep{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChainStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChainStep) ProtoMessage() {}
+
+func (x *ChainStep) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChainStep.ProtoReflect.Descriptor instead.
+func (*ChainStep) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ChainStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChainStep) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ChainStep) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type ChainRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DueAt         string                 `protobuf:"bytes,1,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	Cells         []*ChainCell           `protobuf:"bytes,2,rep,name=cells,proto3" json:"cells,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChainRow) Reset() {
+	*x = ChainRow{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChainRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChainRow) ProtoMessage() {}
+
+func (x *ChainRow) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChainRow.ProtoReflect.Descriptor instead.
+func (*ChainRow) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ChainRow) GetDueAt() string {
+	if x != nil {
+		return x.DueAt
+	}
+	return ""
+}
+
+func (x *ChainRow) GetCells() []*ChainCell {
+	if x != nil {
+		return x.Cells
+	}
+	return nil
+}
+
+type ChainCell struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChainCell) Reset() {
+	*x = ChainCell{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChainCell) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChainCell) ProtoMessage() {}
+
+func (x *ChainCell) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChainCell.ProtoReflect.Descriptor instead.
+func (*ChainCell) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ChainCell) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ChainCell) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type RunView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -561,13 +1009,15 @@ type RunView struct {
 	EndedAt       string                 `protobuf:"bytes,9,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	ElapsedMs     int64                  `protobuf:"varint,10,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
 	Extra         bool                   `protobuf:"varint,11,opt,name=extra,proto3" json:"extra,omitempty"`
+	StoppedBy     string                 `protobuf:"bytes,12,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedByRun  string                 `protobuf:"bytes,13,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunView) Reset() {
 	*x = RunView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +1029,7 @@ func (x *RunView) String() string {
 func (*RunView) ProtoMessage() {}
 
 func (x *RunView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +1042,7 @@ func (x *RunView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunView.ProtoReflect.Descriptor instead.
 func (*RunView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RunView) GetId() string {
@@ -672,16 +1122,31 @@ func (x *RunView) GetExtra() bool {
 	return false
 }
 
+func (x *RunView) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *RunView) GetStoppedByRun() string {
+	if x != nil {
+		return x.StoppedByRun
+	}
+	return ""
+}
+
 type RerunRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the full ID of a job
+	Only          bool                   `protobuf:"varint,2,opt,name=only,proto3" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RerunRequest) Reset() {
 	*x = RerunRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +1158,7 @@ func (x *RerunRequest) String() string {
 func (*RerunRequest) ProtoMessage() {}
 
 func (x *RerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +1171,7 @@ func (x *RerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
 func (*RerunRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RerunRequest) GetId() string {
@@ -714,6 +1179,13 @@ func (x *RerunRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *RerunRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
 }
 
 type RunResponse struct {
@@ -728,7 +1200,7 @@ type RunResponse struct {
 
 func (x *RunResponse) Reset() {
 	*x = RunResponse{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +1212,7 @@ func (x *RunResponse) String() string {
 func (*RunResponse) ProtoMessage() {}
 
 func (x *RunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +1225,7 @@ func (x *RunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunResponse.ProtoReflect.Descriptor instead.
 func (*RunResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunResponse) GetId() string {
@@ -795,7 +1267,7 @@ type SubmissionRequest struct {
 
 func (x *SubmissionRequest) Reset() {
 	*x = SubmissionRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +1279,7 @@ func (x *SubmissionRequest) String() string {
 func (*SubmissionRequest) ProtoMessage() {}
 
 func (x *SubmissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +1292,7 @@ func (x *SubmissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionRequest.ProtoReflect.Descriptor instead.
 func (*SubmissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SubmissionRequest) GetJob() string {
@@ -847,7 +1319,7 @@ type SetWebhookRequest struct {
 
 func (x *SetWebhookRequest) Reset() {
 	*x = SetWebhookRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +1331,7 @@ func (x *SetWebhookRequest) String() string {
 func (*SetWebhookRequest) ProtoMessage() {}
 
 func (x *SetWebhookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,7 +1344,7 @@ func (x *SetWebhookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhookRequest.ProtoReflect.Descriptor instead.
 func (*SetWebhookRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetWebhookRequest) GetName() string {
@@ -898,7 +1370,7 @@ type WebhookRef struct {
 
 func (x *WebhookRef) Reset() {
 	*x = WebhookRef{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +1382,7 @@ func (x *WebhookRef) String() string {
 func (*WebhookRef) ProtoMessage() {}
 
 func (x *WebhookRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +1395,7 @@ func (x *WebhookRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookRef.ProtoReflect.Descriptor instead.
 func (*WebhookRef) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WebhookRef) GetName() string {
@@ -943,7 +1415,7 @@ type WebhooksView struct {
 
 func (x *WebhooksView) Reset() {
 	*x = WebhooksView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1427,7 @@ func (x *WebhooksView) String() string {
 func (*WebhooksView) ProtoMessage() {}
 
 func (x *WebhooksView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1440,7 @@ func (x *WebhooksView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhooksView.ProtoReflect.Descriptor instead.
 func (*WebhooksView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WebhooksView) GetVersion() int64 {
@@ -999,7 +1471,7 @@ type WebhookView struct {
 
 func (x *WebhookView) Reset() {
 	*x = WebhookView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1483,7 @@ func (x *WebhookView) String() string {
 func (*WebhookView) ProtoMessage() {}
 
 func (x *WebhookView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1496,7 @@ func (x *WebhookView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookView.ProtoReflect.Descriptor instead.
 func (*WebhookView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WebhookView) GetName() string {
@@ -1073,13 +1545,20 @@ var File_cluster_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x81\x01\n" +
+	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x97\x01\n" +
 	"\x12SetScheduleRequest\x12:\n" +
 	"\n" +
 	"submission\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
-	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\"\xbd\x01\n" +
+	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\tR\x05after\"\x9a\x01\n" +
+	"\x12RunScheduleRequest\x12:\n" +
+	"\bschedule\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ScheduleRefR\bschedule\x12\x10\n" +
+	"\x03for\x18\x02 \x01(\tR\x03for\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x12\n" +
+	"\x04only\x18\x05 \x01(\bR\x04only\"\xbd\x01\n" +
 	"\x13SetScheduleResponse\x12;\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1f.hearth.cluster.v1.ScheduleViewR\bschedule\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\bR\aupdated\x12\x14\n" +
@@ -1103,7 +1582,7 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12=\n" +
 	"\tschedules\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ScheduleViewR\tschedules\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xa7\x03\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xc6\x04\n" +
 	"\fScheduleView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1121,7 +1600,38 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\fsubmitted_at\x18\v \x01(\tR\vsubmittedAt\x12&\n" +
 	"\x0flast_success_at\x18\f \x01(\tR\rlastSuccessAt\x12\x1a\n" +
 	"\bproblems\x18\r \x03(\tR\bproblems\x12.\n" +
-	"\x04runs\x18\x0e \x03(\v2\x1a.hearth.cluster.v1.RunViewR\x04runs\"\xad\x02\n" +
+	"\x04runs\x18\x0e \x03(\v2\x1a.hearth.cluster.v1.RunViewR\x04runs\x12\x14\n" +
+	"\x05after\x18\x10 \x01(\tR\x05after\x12\x16\n" +
+	"\x06queued\x18\x11 \x03(\tR\x06queued\x12;\n" +
+	"\bbackfill\x18\x12 \x01(\v2\x1f.hearth.cluster.v1.BackfillViewR\bbackfill\x122\n" +
+	"\x05chain\x18\x13 \x01(\v2\x1c.hearth.cluster.v1.ChainViewR\x05chain\"\x94\x02\n" +
+	"\fBackfillView\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\x12\x18\n" +
+	"\astarted\x18\x04 \x01(\x03R\astarted\x12\x12\n" +
+	"\x04only\x18\x05 \x01(\bR\x04only\x12\x1d\n" +
+	"\n" +
+	"current_at\x18\x06 \x01(\tR\tcurrentAt\x12\x17\n" +
+	"\anext_at\x18\a \x01(\tR\x06nextAt\x12\x17\n" +
+	"\alast_at\x18\b \x01(\tR\x06lastAt\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\t \x01(\tR\tstoppedBy\x12$\n" +
+	"\x0estopped_by_run\x18\n" +
+	" \x01(\tR\fstoppedByRun\"p\n" +
+	"\tChainView\x122\n" +
+	"\x05steps\x18\x01 \x03(\v2\x1c.hearth.cluster.v1.ChainStepR\x05steps\x12/\n" +
+	"\x04rows\x18\x02 \x03(\v2\x1b.hearth.cluster.v1.ChainRowR\x04rows\"M\n" +
+	"\tChainStep\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"U\n" +
+	"\bChainRow\x12\x15\n" +
+	"\x06due_at\x18\x01 \x01(\tR\x05dueAt\x122\n" +
+	"\x05cells\x18\x02 \x03(\v2\x1c.hearth.cluster.v1.ChainCellR\x05cells\"1\n" +
+	"\tChainCell\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xf2\x02\n" +
 	"\aRunView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -1136,9 +1646,13 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"elapsed_ms\x18\n" +
 	" \x01(\x03R\telapsedMs\x12\x14\n" +
-	"\x05extra\x18\v \x01(\bR\x05extra\"\x1e\n" +
+	"\x05extra\x18\v \x01(\bR\x05extra\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\f \x01(\tR\tstoppedBy\x12$\n" +
+	"\x0estopped_by_run\x18\r \x01(\tR\fstoppedByRun\"2\n" +
 	"\fRerunRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04only\x18\x02 \x01(\bR\x04only\"e\n" +
 	"\vRunResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
@@ -1164,11 +1678,12 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\x05 \x01(\tR\tlastError\x12\x1c\n" +
-	"\tencrypted\x18\x06 \x01(\bR\tencrypted2\xaf\x03\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted2\x88\x04\n" +
 	"\tSchedules\x12\\\n" +
 	"\vSetSchedule\x12%.hearth.cluster.v1.SetScheduleRequest\x1a&.hearth.cluster.v1.SetScheduleResponse\x12T\n" +
 	"\x0eChangeSchedule\x12(.hearth.cluster.v1.ChangeScheduleRequest\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
-	"\vRunSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1e.hearth.cluster.v1.RunResponse\x12R\n" +
+	"\vRunSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1e.hearth.cluster.v1.RunResponse\x12W\n" +
+	"\x0eRunScheduleFor\x12%.hearth.cluster.v1.RunScheduleRequest\x1a\x1e.hearth.cluster.v1.RunResponse\x12R\n" +
 	"\tSchedules\x12#.hearth.cluster.v1.SchedulesRequest\x1a .hearth.cluster.v1.SchedulesView\x12K\n" +
 	"\bSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1f.hearth.cluster.v1.ScheduleView2\xab\x01\n" +
 	"\vSubmissions\x12H\n" +
@@ -1193,63 +1708,77 @@ func file_cluster_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_jobs_proto_rawDescData
 }
 
-var file_cluster_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_cluster_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_cluster_v1_jobs_proto_goTypes = []any{
 	(*SetScheduleRequest)(nil),    // 0: hearth.cluster.v1.SetScheduleRequest
-	(*SetScheduleResponse)(nil),   // 1: hearth.cluster.v1.SetScheduleResponse
-	(*ScheduleRef)(nil),           // 2: hearth.cluster.v1.ScheduleRef
-	(*ChangeScheduleRequest)(nil), // 3: hearth.cluster.v1.ChangeScheduleRequest
-	(*SchedulesRequest)(nil),      // 4: hearth.cluster.v1.SchedulesRequest
-	(*SchedulesView)(nil),         // 5: hearth.cluster.v1.SchedulesView
-	(*ScheduleView)(nil),          // 6: hearth.cluster.v1.ScheduleView
-	(*RunView)(nil),               // 7: hearth.cluster.v1.RunView
-	(*RerunRequest)(nil),          // 8: hearth.cluster.v1.RerunRequest
-	(*RunResponse)(nil),           // 9: hearth.cluster.v1.RunResponse
-	(*SubmissionRequest)(nil),     // 10: hearth.cluster.v1.SubmissionRequest
-	(*SetWebhookRequest)(nil),     // 11: hearth.cluster.v1.SetWebhookRequest
-	(*WebhookRef)(nil),            // 12: hearth.cluster.v1.WebhookRef
-	(*WebhooksView)(nil),          // 13: hearth.cluster.v1.WebhooksView
-	(*WebhookView)(nil),           // 14: hearth.cluster.v1.WebhookView
-	(*JobSpec)(nil),               // 15: hearth.cluster.v1.JobSpec
-	(*StalenessView)(nil),         // 16: hearth.cluster.v1.StalenessView
-	(*Empty)(nil),                 // 17: hearth.cluster.v1.Empty
+	(*RunScheduleRequest)(nil),    // 1: hearth.cluster.v1.RunScheduleRequest
+	(*SetScheduleResponse)(nil),   // 2: hearth.cluster.v1.SetScheduleResponse
+	(*ScheduleRef)(nil),           // 3: hearth.cluster.v1.ScheduleRef
+	(*ChangeScheduleRequest)(nil), // 4: hearth.cluster.v1.ChangeScheduleRequest
+	(*SchedulesRequest)(nil),      // 5: hearth.cluster.v1.SchedulesRequest
+	(*SchedulesView)(nil),         // 6: hearth.cluster.v1.SchedulesView
+	(*ScheduleView)(nil),          // 7: hearth.cluster.v1.ScheduleView
+	(*BackfillView)(nil),          // 8: hearth.cluster.v1.BackfillView
+	(*ChainView)(nil),             // 9: hearth.cluster.v1.ChainView
+	(*ChainStep)(nil),             // 10: hearth.cluster.v1.ChainStep
+	(*ChainRow)(nil),              // 11: hearth.cluster.v1.ChainRow
+	(*ChainCell)(nil),             // 12: hearth.cluster.v1.ChainCell
+	(*RunView)(nil),               // 13: hearth.cluster.v1.RunView
+	(*RerunRequest)(nil),          // 14: hearth.cluster.v1.RerunRequest
+	(*RunResponse)(nil),           // 15: hearth.cluster.v1.RunResponse
+	(*SubmissionRequest)(nil),     // 16: hearth.cluster.v1.SubmissionRequest
+	(*SetWebhookRequest)(nil),     // 17: hearth.cluster.v1.SetWebhookRequest
+	(*WebhookRef)(nil),            // 18: hearth.cluster.v1.WebhookRef
+	(*WebhooksView)(nil),          // 19: hearth.cluster.v1.WebhooksView
+	(*WebhookView)(nil),           // 20: hearth.cluster.v1.WebhookView
+	(*JobSpec)(nil),               // 21: hearth.cluster.v1.JobSpec
+	(*StalenessView)(nil),         // 22: hearth.cluster.v1.StalenessView
+	(*Empty)(nil),                 // 23: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_jobs_proto_depIdxs = []int32{
-	15, // 0: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.JobSpec
-	6,  // 1: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView
-	2,  // 2: hearth.cluster.v1.ChangeScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	16, // 3: hearth.cluster.v1.SchedulesView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	6,  // 4: hearth.cluster.v1.SchedulesView.schedules:type_name -> hearth.cluster.v1.ScheduleView
-	7,  // 5: hearth.cluster.v1.ScheduleView.runs:type_name -> hearth.cluster.v1.RunView
-	2,  // 6: hearth.cluster.v1.SubmissionRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	14, // 7: hearth.cluster.v1.WebhooksView.webhooks:type_name -> hearth.cluster.v1.WebhookView
-	0,  // 8: hearth.cluster.v1.Schedules.SetSchedule:input_type -> hearth.cluster.v1.SetScheduleRequest
-	3,  // 9: hearth.cluster.v1.Schedules.ChangeSchedule:input_type -> hearth.cluster.v1.ChangeScheduleRequest
-	2,  // 10: hearth.cluster.v1.Schedules.RunSchedule:input_type -> hearth.cluster.v1.ScheduleRef
-	4,  // 11: hearth.cluster.v1.Schedules.Schedules:input_type -> hearth.cluster.v1.SchedulesRequest
-	2,  // 12: hearth.cluster.v1.Schedules.Schedule:input_type -> hearth.cluster.v1.ScheduleRef
-	8,  // 13: hearth.cluster.v1.Submissions.Rerun:input_type -> hearth.cluster.v1.RerunRequest
-	10, // 14: hearth.cluster.v1.Submissions.ReadSubmission:input_type -> hearth.cluster.v1.SubmissionRequest
-	11, // 15: hearth.cluster.v1.Webhooks.SetWebhook:input_type -> hearth.cluster.v1.SetWebhookRequest
-	12, // 16: hearth.cluster.v1.Webhooks.DeleteWebhook:input_type -> hearth.cluster.v1.WebhookRef
-	12, // 17: hearth.cluster.v1.Webhooks.TestWebhook:input_type -> hearth.cluster.v1.WebhookRef
-	17, // 18: hearth.cluster.v1.Webhooks.Webhooks:input_type -> hearth.cluster.v1.Empty
-	1,  // 19: hearth.cluster.v1.Schedules.SetSchedule:output_type -> hearth.cluster.v1.SetScheduleResponse
-	17, // 20: hearth.cluster.v1.Schedules.ChangeSchedule:output_type -> hearth.cluster.v1.Empty
-	9,  // 21: hearth.cluster.v1.Schedules.RunSchedule:output_type -> hearth.cluster.v1.RunResponse
-	5,  // 22: hearth.cluster.v1.Schedules.Schedules:output_type -> hearth.cluster.v1.SchedulesView
-	6,  // 23: hearth.cluster.v1.Schedules.Schedule:output_type -> hearth.cluster.v1.ScheduleView
-	9,  // 24: hearth.cluster.v1.Submissions.Rerun:output_type -> hearth.cluster.v1.RunResponse
-	15, // 25: hearth.cluster.v1.Submissions.ReadSubmission:output_type -> hearth.cluster.v1.JobSpec
-	17, // 26: hearth.cluster.v1.Webhooks.SetWebhook:output_type -> hearth.cluster.v1.Empty
-	17, // 27: hearth.cluster.v1.Webhooks.DeleteWebhook:output_type -> hearth.cluster.v1.Empty
-	17, // 28: hearth.cluster.v1.Webhooks.TestWebhook:output_type -> hearth.cluster.v1.Empty
-	13, // 29: hearth.cluster.v1.Webhooks.Webhooks:output_type -> hearth.cluster.v1.WebhooksView
-	19, // [19:30] is the sub-list for method output_type
-	8,  // [8:19] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	21, // 0: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.JobSpec
+	3,  // 1: hearth.cluster.v1.RunScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	7,  // 2: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView
+	3,  // 3: hearth.cluster.v1.ChangeScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	22, // 4: hearth.cluster.v1.SchedulesView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	7,  // 5: hearth.cluster.v1.SchedulesView.schedules:type_name -> hearth.cluster.v1.ScheduleView
+	13, // 6: hearth.cluster.v1.ScheduleView.runs:type_name -> hearth.cluster.v1.RunView
+	8,  // 7: hearth.cluster.v1.ScheduleView.backfill:type_name -> hearth.cluster.v1.BackfillView
+	9,  // 8: hearth.cluster.v1.ScheduleView.chain:type_name -> hearth.cluster.v1.ChainView
+	10, // 9: hearth.cluster.v1.ChainView.steps:type_name -> hearth.cluster.v1.ChainStep
+	11, // 10: hearth.cluster.v1.ChainView.rows:type_name -> hearth.cluster.v1.ChainRow
+	12, // 11: hearth.cluster.v1.ChainRow.cells:type_name -> hearth.cluster.v1.ChainCell
+	3,  // 12: hearth.cluster.v1.SubmissionRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	20, // 13: hearth.cluster.v1.WebhooksView.webhooks:type_name -> hearth.cluster.v1.WebhookView
+	0,  // 14: hearth.cluster.v1.Schedules.SetSchedule:input_type -> hearth.cluster.v1.SetScheduleRequest
+	4,  // 15: hearth.cluster.v1.Schedules.ChangeSchedule:input_type -> hearth.cluster.v1.ChangeScheduleRequest
+	3,  // 16: hearth.cluster.v1.Schedules.RunSchedule:input_type -> hearth.cluster.v1.ScheduleRef
+	1,  // 17: hearth.cluster.v1.Schedules.RunScheduleFor:input_type -> hearth.cluster.v1.RunScheduleRequest
+	5,  // 18: hearth.cluster.v1.Schedules.Schedules:input_type -> hearth.cluster.v1.SchedulesRequest
+	3,  // 19: hearth.cluster.v1.Schedules.Schedule:input_type -> hearth.cluster.v1.ScheduleRef
+	14, // 20: hearth.cluster.v1.Submissions.Rerun:input_type -> hearth.cluster.v1.RerunRequest
+	16, // 21: hearth.cluster.v1.Submissions.ReadSubmission:input_type -> hearth.cluster.v1.SubmissionRequest
+	17, // 22: hearth.cluster.v1.Webhooks.SetWebhook:input_type -> hearth.cluster.v1.SetWebhookRequest
+	18, // 23: hearth.cluster.v1.Webhooks.DeleteWebhook:input_type -> hearth.cluster.v1.WebhookRef
+	18, // 24: hearth.cluster.v1.Webhooks.TestWebhook:input_type -> hearth.cluster.v1.WebhookRef
+	23, // 25: hearth.cluster.v1.Webhooks.Webhooks:input_type -> hearth.cluster.v1.Empty
+	2,  // 26: hearth.cluster.v1.Schedules.SetSchedule:output_type -> hearth.cluster.v1.SetScheduleResponse
+	23, // 27: hearth.cluster.v1.Schedules.ChangeSchedule:output_type -> hearth.cluster.v1.Empty
+	15, // 28: hearth.cluster.v1.Schedules.RunSchedule:output_type -> hearth.cluster.v1.RunResponse
+	15, // 29: hearth.cluster.v1.Schedules.RunScheduleFor:output_type -> hearth.cluster.v1.RunResponse
+	6,  // 30: hearth.cluster.v1.Schedules.Schedules:output_type -> hearth.cluster.v1.SchedulesView
+	7,  // 31: hearth.cluster.v1.Schedules.Schedule:output_type -> hearth.cluster.v1.ScheduleView
+	15, // 32: hearth.cluster.v1.Submissions.Rerun:output_type -> hearth.cluster.v1.RunResponse
+	21, // 33: hearth.cluster.v1.Submissions.ReadSubmission:output_type -> hearth.cluster.v1.JobSpec
+	23, // 34: hearth.cluster.v1.Webhooks.SetWebhook:output_type -> hearth.cluster.v1.Empty
+	23, // 35: hearth.cluster.v1.Webhooks.DeleteWebhook:output_type -> hearth.cluster.v1.Empty
+	23, // 36: hearth.cluster.v1.Webhooks.TestWebhook:output_type -> hearth.cluster.v1.Empty
+	19, // 37: hearth.cluster.v1.Webhooks.Webhooks:output_type -> hearth.cluster.v1.WebhooksView
+	26, // [26:38] is the sub-list for method output_type
+	14, // [14:26] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_jobs_proto_init() }
@@ -1265,7 +1794,7 @@ func file_cluster_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_jobs_proto_rawDesc), len(file_cluster_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -24,6 +24,7 @@ const (
 	Schedules_SetSchedule_FullMethodName    = "/hearth.cluster.v1.Schedules/SetSchedule"
 	Schedules_ChangeSchedule_FullMethodName = "/hearth.cluster.v1.Schedules/ChangeSchedule"
 	Schedules_RunSchedule_FullMethodName    = "/hearth.cluster.v1.Schedules/RunSchedule"
+	Schedules_RunScheduleFor_FullMethodName = "/hearth.cluster.v1.Schedules/RunScheduleFor"
 	Schedules_Schedules_FullMethodName      = "/hearth.cluster.v1.Schedules/Schedules"
 	Schedules_Schedule_FullMethodName       = "/hearth.cluster.v1.Schedules/Schedule"
 )
@@ -35,6 +36,8 @@ type SchedulesClient interface {
 	SetSchedule(ctx context.Context, in *SetScheduleRequest, opts ...grpc.CallOption) (*SetScheduleResponse, error)
 	ChangeSchedule(ctx context.Context, in *ChangeScheduleRequest, opts ...grpc.CallOption) (*Empty, error)
 	RunSchedule(ctx context.Context, in *ScheduleRef, opts ...grpc.CallOption) (*RunResponse, error)
+	// A method of its own, so that an older master refuses the request instead of running for the present time.
+	RunScheduleFor(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunResponse, error)
 	Schedules(ctx context.Context, in *SchedulesRequest, opts ...grpc.CallOption) (*SchedulesView, error)
 	Schedule(ctx context.Context, in *ScheduleRef, opts ...grpc.CallOption) (*ScheduleView, error)
 }
@@ -77,6 +80,16 @@ func (c *schedulesClient) RunSchedule(ctx context.Context, in *ScheduleRef, opts
 	return out, nil
 }
 
+func (c *schedulesClient) RunScheduleFor(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RunResponse)
+	err := c.cc.Invoke(ctx, Schedules_RunScheduleFor_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *schedulesClient) Schedules(ctx context.Context, in *SchedulesRequest, opts ...grpc.CallOption) (*SchedulesView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SchedulesView)
@@ -104,6 +117,8 @@ type SchedulesServer interface {
 	SetSchedule(context.Context, *SetScheduleRequest) (*SetScheduleResponse, error)
 	ChangeSchedule(context.Context, *ChangeScheduleRequest) (*Empty, error)
 	RunSchedule(context.Context, *ScheduleRef) (*RunResponse, error)
+	// A method of its own, so that an older master refuses the request instead of running for the present time.
+	RunScheduleFor(context.Context, *RunScheduleRequest) (*RunResponse, error)
 	Schedules(context.Context, *SchedulesRequest) (*SchedulesView, error)
 	Schedule(context.Context, *ScheduleRef) (*ScheduleView, error)
 	mustEmbedUnimplementedSchedulesServer()
@@ -124,6 +139,9 @@ func (UnimplementedSchedulesServer) ChangeSchedule(context.Context, *ChangeSched
 }
 func (UnimplementedSchedulesServer) RunSchedule(context.Context, *ScheduleRef) (*RunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunSchedule not implemented")
+}
+func (UnimplementedSchedulesServer) RunScheduleFor(context.Context, *RunScheduleRequest) (*RunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RunScheduleFor not implemented")
 }
 func (UnimplementedSchedulesServer) Schedules(context.Context, *SchedulesRequest) (*SchedulesView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Schedules not implemented")
@@ -206,6 +224,24 @@ func _Schedules_RunSchedule_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Schedules_RunScheduleFor_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RunScheduleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SchedulesServer).RunScheduleFor(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Schedules_RunScheduleFor_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SchedulesServer).RunScheduleFor(ctx, req.(*RunScheduleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Schedules_Schedules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SchedulesRequest)
 	if err := dec(in); err != nil {
@@ -260,6 +296,10 @@ var Schedules_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RunSchedule",
 			Handler:    _Schedules_RunSchedule_Handler,
+		},
+		{
+			MethodName: "RunScheduleFor",
+			Handler:    _Schedules_RunScheduleFor_Handler,
 		},
 		{
 			MethodName: "Schedules",

@@ -3920,6 +3920,7 @@ type SetSchedule struct {
 	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
 	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	Advance       *Advance               `protobuf:"bytes,4,opt,name=advance,proto3" json:"advance,omitempty"` // from 0 for a new schedule
+	After         string                 `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`     // the predecessor, in place of cron and time_zone; needs feature level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3980,6 +3981,13 @@ func (x *SetSchedule) GetAdvance() *Advance {
 		return x.Advance
 	}
 	return nil
+}
+
+func (x *SetSchedule) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
 }
 
 // Pauses, resumes or deletes a schedule.
@@ -4049,12 +4057,17 @@ type RunSchedule struct {
 	Key   *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// The schedule's submission with the current defaults, and the version that it was made from. The submission is
 	// absent if the proposer expects no run.
-	Submission    *JobSpec `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
-	SubmitIndex   uint64   `protobuf:"varint,3,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
-	Token         string   `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`                     // for an application; chosen by the proposer
-	Advance       *Advance `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"`                 // absent at a user's request
-	DueWall       int64    `protobuf:"varint,6,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
-	Refusal       string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
+	Submission  *JobSpec `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
+	SubmitIndex uint64   `protobuf:"varint,3,opt,name=submit_index,json=submitIndex,proto3" json:"submit_index,omitempty"`
+	Token       string   `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`                     // for an application; chosen by the proposer
+	Advance     *Advance `protobuf:"bytes,5,opt,name=advance,proto3" json:"advance,omitempty"`                 // absent at a user's request
+	DueWall     int64    `protobuf:"varint,6,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
+	Refusal     string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
+	// The rest needs feature level 3.
+	Only          bool           `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`         // at a user's request: no later step follows
+	Past          bool           `protobuf:"varint,9,opt,name=past,proto3" json:"past,omitempty"`         // at a user's request: the run is for a past due time
+	Waiting       *Waiting       `protobuf:"bytes,10,opt,name=waiting,proto3" json:"waiting,omitempty"`   // set by the leader in place of advance
+	Backfill      *BackfillRange `protobuf:"bytes,11,opt,name=backfill,proto3" json:"backfill,omitempty"` // at a user's request, in place of a submission
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4138,6 +4151,171 @@ func (x *RunSchedule) GetRefusal() string {
 	return ""
 }
 
+func (x *RunSchedule) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *RunSchedule) GetPast() bool {
+	if x != nil {
+		return x.Past
+	}
+	return false
+}
+
+func (x *RunSchedule) GetWaiting() *Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *RunSchedule) GetBackfill() *BackfillRange {
+	if x != nil {
+		return x.Backfill
+	}
+	return nil
+}
+
+// Names the run that has waited longest for its schedule. It is rejected if that is another.
+type Waiting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Wall          int64                  `protobuf:"varint,1,opt,name=wall,proto3" json:"wall,omitempty"` // 0 finishes a backfill
+	Backfill      bool                   `protobuf:"varint,2,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	NextWall      int64                  `protobuf:"varint,3,opt,name=next_wall,json=nextWall,proto3" json:"next_wall,omitempty"`                // the due time of the backfill that follows, or 0
+	BackfillIndex uint64                 `protobuf:"varint,4,opt,name=backfill_index,json=backfillIndex,proto3" json:"backfill_index,omitempty"` // Backfill.index
+	IntervalMs    int64                  `protobuf:"varint,5,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`          // from wall to the following due time; 0: unknown
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Waiting) Reset() {
+	*x = Waiting{}
+	mi := &file_replog_v1_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiting) ProtoMessage() {}
+
+func (x *Waiting) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
+func (*Waiting) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Waiting) GetWall() int64 {
+	if x != nil {
+		return x.Wall
+	}
+	return 0
+}
+
+func (x *Waiting) GetBackfill() bool {
+	if x != nil {
+		return x.Backfill
+	}
+	return false
+}
+
+func (x *Waiting) GetNextWall() int64 {
+	if x != nil {
+		return x.NextWall
+	}
+	return 0
+}
+
+func (x *Waiting) GetBackfillIndex() uint64 {
+	if x != nil {
+		return x.BackfillIndex
+	}
+	return 0
+}
+
+func (x *Waiting) GetIntervalMs() int64 {
+	if x != nil {
+		return x.IntervalMs
+	}
+	return 0
+}
+
+type BackfillRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FirstWall     int64                  `protobuf:"varint,1,opt,name=first_wall,json=firstWall,proto3" json:"first_wall,omitempty"`
+	LastWall      int64                  `protobuf:"varint,2,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
+	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackfillRange) Reset() {
+	*x = BackfillRange{}
+	mi := &file_replog_v1_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackfillRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackfillRange) ProtoMessage() {}
+
+func (x *BackfillRange) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackfillRange.ProtoReflect.Descriptor instead.
+func (*BackfillRange) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *BackfillRange) GetFirstWall() int64 {
+	if x != nil {
+		return x.FirstWall
+	}
+	return 0
+}
+
+func (x *BackfillRange) GetLastWall() int64 {
+	if x != nil {
+		return x.LastWall
+	}
+	return 0
+}
+
+func (x *BackfillRange) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Changes a schedule's next due time. It is rejected unless that is from_wall.
 type Advance struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -4153,7 +4331,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4343,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4356,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -4216,13 +4394,14 @@ type Rerun struct {
 	// The job's submission with the current defaults.
 	Submission    *JobSpec `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
 	Token         string   `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // for an application; chosen by the proposer
+	Only          bool     `protobuf:"varint,4,opt,name=only,proto3" json:"only,omitempty"`  // as in RunSchedule; needs feature level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4234,7 +4413,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4247,7 +4426,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Rerun) GetId() string {
@@ -4271,6 +4450,13 @@ func (x *Rerun) GetToken() string {
 	return ""
 }
 
+func (x *Rerun) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
 // Removes the events that the leader has delivered, and makes the FSM reevaluate the job's trouble.
 type CheckNamedJob struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -4284,7 +4470,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4296,7 +4482,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4309,7 +4495,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4649,18 +4835,19 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\fignore_saved\x18\r \x01(\bR\vignoreSaved\x12\x14\n" +
 	"\x05evict\x18\x0e \x01(\tR\x05evict\"%\n" +
 	"\vKillDrivers\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xae\x01\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xc4\x01\n" +
 	"\vSetSchedule\x129\n" +
 	"\n" +
 	"submission\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x123\n" +
-	"\aadvance\x18\x04 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\x89\x01\n" +
+	"\aadvance\x18\x04 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\x12\x14\n" +
+	"\x05after\x18\x05 \x01(\tR\x05after\"\x89\x01\n" +
 	"\x0eChangeSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x123\n" +
-	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\x97\x02\n" +
+	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\xb1\x03\n" +
 	"\vRunSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x129\n" +
 	"\n" +
@@ -4670,18 +4857,36 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\tR\x05token\x123\n" +
 	"\aadvance\x18\x05 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\x12\x19\n" +
 	"\bdue_wall\x18\x06 \x01(\x03R\adueWall\x12\x18\n" +
-	"\arefusal\x18\a \x01(\tR\arefusal\"\x9c\x01\n" +
+	"\arefusal\x18\a \x01(\tR\arefusal\x12\x12\n" +
+	"\x04only\x18\b \x01(\bR\x04only\x12\x12\n" +
+	"\x04past\x18\t \x01(\bR\x04past\x123\n" +
+	"\awaiting\x18\n" +
+	" \x01(\v2\x19.hearth.replog.v1.WaitingR\awaiting\x12;\n" +
+	"\bbackfill\x18\v \x01(\v2\x1f.hearth.replog.v1.BackfillRangeR\bbackfill\"\x9e\x01\n" +
+	"\aWaiting\x12\x12\n" +
+	"\x04wall\x18\x01 \x01(\x03R\x04wall\x12\x1a\n" +
+	"\bbackfill\x18\x02 \x01(\bR\bbackfill\x12\x1b\n" +
+	"\tnext_wall\x18\x03 \x01(\x03R\bnextWall\x12%\n" +
+	"\x0ebackfill_index\x18\x04 \x01(\x04R\rbackfillIndex\x12\x1f\n" +
+	"\vinterval_ms\x18\x05 \x01(\x03R\n" +
+	"intervalMs\"a\n" +
+	"\rBackfillRange\x12\x1d\n" +
+	"\n" +
+	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\"\x9c\x01\n" +
 	"\aAdvance\x12\x1b\n" +
 	"\tfrom_wall\x18\x01 \x01(\x03R\bfromWall\x12\"\n" +
 	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12-\n" +
 	"\x06passed\x18\x03 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\x12!\n" +
-	"\fchanged_wall\x18\x04 \x01(\x03R\vchangedWall\"h\n" +
+	"\fchanged_wall\x18\x04 \x01(\x03R\vchangedWall\"|\n" +
 	"\x05Rerun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
 	"submission\x18\x02 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
 	"submission\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\tR\x05token\"s\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\x12\x12\n" +
+	"\x04only\x18\x04 \x01(\bR\x04only\"s\n" +
 	"\rCheckNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x1c\n" +
 	"\tdelivered\x18\x02 \x03(\x04R\tdelivered\x12\x18\n" +
@@ -4699,7 +4904,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -4751,24 +4956,26 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*SetSchedule)(nil),       // 47: hearth.replog.v1.SetSchedule
 	(*ChangeSchedule)(nil),    // 48: hearth.replog.v1.ChangeSchedule
 	(*RunSchedule)(nil),       // 49: hearth.replog.v1.RunSchedule
-	(*Advance)(nil),           // 50: hearth.replog.v1.Advance
-	(*Rerun)(nil),             // 51: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),     // 52: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),   // 53: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 54: hearth.replog.v1.Settings
-	(*Master)(nil),            // 55: hearth.replog.v1.Master
-	(*Offer)(nil),             // 56: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 57: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),           // 58: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),      // 59: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 60: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 61: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 62: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 63: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 64: hearth.replog.v1.Hold
-	(*Label)(nil),             // 65: hearth.replog.v1.Label
-	(*JobKey)(nil),            // 66: hearth.replog.v1.JobKey
-	(*Run)(nil),               // 67: hearth.replog.v1.Run
+	(*Waiting)(nil),           // 50: hearth.replog.v1.Waiting
+	(*BackfillRange)(nil),     // 51: hearth.replog.v1.BackfillRange
+	(*Advance)(nil),           // 52: hearth.replog.v1.Advance
+	(*Rerun)(nil),             // 53: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),     // 54: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),   // 55: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 56: hearth.replog.v1.Settings
+	(*Master)(nil),            // 57: hearth.replog.v1.Master
+	(*Offer)(nil),             // 58: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 59: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),           // 60: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),      // 61: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 62: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 63: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 64: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 65: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 66: hearth.replog.v1.Hold
+	(*Label)(nil),             // 67: hearth.replog.v1.Label
+	(*JobKey)(nil),            // 68: hearth.replog.v1.JobKey
+	(*Run)(nil),               // 69: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4809,49 +5016,51 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	47, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
 	48, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
 	49, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	51, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	52, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	53, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	54, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
 	19, // 40: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
-	53, // 41: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	54, // 42: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	55, // 43: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	55, // 41: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	56, // 42: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	57, // 43: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
 	7,  // 44: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	56, // 45: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	58, // 45: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
 	37, // 46: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	57, // 47: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	59, // 47: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
 	15, // 48: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	58, // 49: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	59, // 50: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	60, // 51: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	61, // 52: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	62, // 53: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	60, // 49: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	61, // 50: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	62, // 51: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	63, // 52: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	64, // 53: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
 	30, // 54: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
 	32, // 55: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	63, // 56: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	65, // 56: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	34, // 57: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	64, // 58: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	66, // 58: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
 	35, // 59: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
 	15, // 60: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
 	37, // 61: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
 	41, // 62: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
 	44, // 63: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	58, // 64: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	65, // 65: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	58, // 66: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	50, // 67: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	66, // 68: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	50, // 69: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	66, // 70: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	58, // 71: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	50, // 72: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	67, // 73: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	58, // 74: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	66, // 75: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	60, // 64: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	67, // 65: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	60, // 66: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	52, // 67: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	68, // 68: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	52, // 69: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	68, // 70: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	60, // 71: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	52, // 72: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	50, // 73: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
+	51, // 74: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
+	69, // 75: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	60, // 76: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	68, // 77: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4908,7 +5117,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

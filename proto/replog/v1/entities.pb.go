@@ -587,6 +587,7 @@ type Grant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Kill          bool                   `protobuf:"varint,2,opt,name=kill,proto3" json:"kill,omitempty"`
+	Run           bool                   `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"` // needs feature level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +632,13 @@ func (x *Grant) GetName() string {
 func (x *Grant) GetKill() bool {
 	if x != nil {
 		return x.Kill
+	}
+	return false
+}
+
+func (x *Grant) GetRun() bool {
+	if x != nil {
+		return x.Run
 	}
 	return false
 }
@@ -6057,6 +6065,11 @@ type Schedule struct {
 	NextDueWall   int64                  `protobuf:"varint,8,opt,name=next_due_wall,json=nextDueWall,proto3" json:"next_due_wall,omitempty"`
 	LastDueWall   int64                  `protobuf:"varint,9,opt,name=last_due_wall,json=lastDueWall,proto3" json:"last_due_wall,omitempty"`
 	RestoredWall  int64                  `protobuf:"varint,10,opt,name=restored_wall,json=restoredWall,proto3" json:"restored_wall,omitempty"`
+	// These need feature level 3.
+	After         string       `protobuf:"bytes,11,opt,name=after,proto3" json:"after,omitempty"`
+	Successors    []string     `protobuf:"bytes,12,rep,name=successors,proto3" json:"successors,omitempty"`
+	Queued        []*QueuedRun `protobuf:"bytes,13,rep,name=queued,proto3" json:"queued,omitempty"`
+	Backfill      *Backfill    `protobuf:"bytes,14,opt,name=backfill,proto3" json:"backfill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6161,6 +6174,210 @@ func (x *Schedule) GetRestoredWall() int64 {
 	return 0
 }
 
+func (x *Schedule) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *Schedule) GetSuccessors() []string {
+	if x != nil {
+		return x.Successors
+	}
+	return nil
+}
+
+func (x *Schedule) GetQueued() []*QueuedRun {
+	if x != nil {
+		return x.Queued
+	}
+	return nil
+}
+
+func (x *Schedule) GetBackfill() *Backfill {
+	if x != nil {
+		return x.Backfill
+	}
+	return nil
+}
+
+type QueuedRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Wall          int64                  `protobuf:"varint,1,opt,name=wall,proto3" json:"wall,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Scheduled     bool                   `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuedRun) Reset() {
+	*x = QueuedRun{}
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuedRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuedRun) ProtoMessage() {}
+
+func (x *QueuedRun) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuedRun.ProtoReflect.Descriptor instead.
+func (*QueuedRun) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *QueuedRun) GetWall() int64 {
+	if x != nil {
+		return x.Wall
+	}
+	return 0
+}
+
+func (x *QueuedRun) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *QueuedRun) GetScheduled() bool {
+	if x != nil {
+		return x.Scheduled
+	}
+	return false
+}
+
+type Backfill struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	CurrentWall   int64                  `protobuf:"varint,3,opt,name=current_wall,json=currentWall,proto3" json:"current_wall,omitempty"`
+	NextWall      int64                  `protobuf:"varint,4,opt,name=next_wall,json=nextWall,proto3" json:"next_wall,omitempty"`
+	LastWall      int64                  `protobuf:"varint,5,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
+	Count         int64                  `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	Started       int64                  `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
+	Only          bool                   `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`
+	StoppedBy     string                 `protobuf:"bytes,9,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedByRun  string                 `protobuf:"bytes,10,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backfill) Reset() {
+	*x = Backfill{}
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backfill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backfill) ProtoMessage() {}
+
+func (x *Backfill) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
+func (*Backfill) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *Backfill) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Backfill) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Backfill) GetCurrentWall() int64 {
+	if x != nil {
+		return x.CurrentWall
+	}
+	return 0
+}
+
+func (x *Backfill) GetNextWall() int64 {
+	if x != nil {
+		return x.NextWall
+	}
+	return 0
+}
+
+func (x *Backfill) GetLastWall() int64 {
+	if x != nil {
+		return x.LastWall
+	}
+	return 0
+}
+
+func (x *Backfill) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Backfill) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *Backfill) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *Backfill) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *Backfill) GetStoppedByRun() string {
+	if x != nil {
+		return x.StoppedByRun
+	}
+	return ""
+}
+
 type Span struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FirstWall     int64                  `protobuf:"varint,1,opt,name=first_wall,json=firstWall,proto3" json:"first_wall,omitempty"`
@@ -6171,7 +6388,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6400,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6413,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Span) GetFirstWall() int64 {
@@ -6227,13 +6444,18 @@ type Run struct {
 	Queue         string                 `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
 	ScheduledTime string                 `protobuf:"bytes,11,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	Extra         bool                   `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
+	// These need feature level 3.
+	Late          bool   `protobuf:"varint,13,opt,name=late,proto3" json:"late,omitempty"`
+	Only          bool   `protobuf:"varint,14,opt,name=only,proto3" json:"only,omitempty"`
+	StoppedBy     string `protobuf:"bytes,15,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedByRun  string `protobuf:"bytes,16,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6245,7 +6467,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6258,7 +6480,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Run) GetId() string {
@@ -6345,6 +6567,34 @@ func (x *Run) GetExtra() bool {
 	return false
 }
 
+func (x *Run) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *Run) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *Run) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *Run) GetStoppedByRun() string {
+	if x != nil {
+		return x.StoppedByRun
+	}
+	return ""
+}
+
 type JobEvent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -6361,7 +6611,7 @@ type JobEvent struct {
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6373,7 +6623,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6386,7 +6636,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JobEvent) GetNumber() uint64 {
@@ -6506,10 +6756,11 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12-\n" +
 	"\x05users\x18\x03 \x03(\v2\x17.hearth.replog.v1.GrantR\x05users\x12/\n" +
-	"\x06queues\x18\x04 \x03(\v2\x17.hearth.replog.v1.GrantR\x06queues\"/\n" +
+	"\x06queues\x18\x04 \x03(\v2\x17.hearth.replog.v1.GrantR\x06queues\"A\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04kill\x18\x02 \x01(\bR\x04kill\"E\n" +
+	"\x04kill\x18\x02 \x01(\bR\x04kill\x12\x10\n" +
+	"\x03run\x18\x03 \x01(\bR\x03run\"E\n" +
 	"\x11ResourceAddresses\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\"<\n" +
@@ -7094,7 +7345,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
-	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xbe\x02\n" +
+	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xe1\x03\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
@@ -7108,11 +7359,34 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\rnext_due_wall\x18\b \x01(\x03R\vnextDueWall\x12\"\n" +
 	"\rlast_due_wall\x18\t \x01(\x03R\vlastDueWall\x12#\n" +
 	"\rrestored_wall\x18\n" +
-	" \x01(\x03R\frestoredWall\"B\n" +
+	" \x01(\x03R\frestoredWall\x12\x14\n" +
+	"\x05after\x18\v \x01(\tR\x05after\x12\x1e\n" +
+	"\n" +
+	"successors\x18\f \x03(\tR\n" +
+	"successors\x123\n" +
+	"\x06queued\x18\r \x03(\v2\x1b.hearth.replog.v1.QueuedRunR\x06queued\x126\n" +
+	"\bbackfill\x18\x0e \x01(\v2\x1a.hearth.replog.v1.BackfillR\bbackfill\"Z\n" +
+	"\tQueuedRun\x12\x12\n" +
+	"\x04wall\x18\x01 \x01(\x03R\x04wall\x12\x1b\n" +
+	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x1c\n" +
+	"\tscheduled\x18\x03 \x01(\bR\tscheduled\"\x9c\x02\n" +
+	"\bBackfill\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12!\n" +
+	"\fcurrent_wall\x18\x03 \x01(\x03R\vcurrentWall\x12\x1b\n" +
+	"\tnext_wall\x18\x04 \x01(\x03R\bnextWall\x12\x1b\n" +
+	"\tlast_wall\x18\x05 \x01(\x03R\blastWall\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\x03R\x05count\x12\x18\n" +
+	"\astarted\x18\a \x01(\x03R\astarted\x12\x12\n" +
+	"\x04only\x18\b \x01(\bR\x04only\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\t \x01(\tR\tstoppedBy\x12$\n" +
+	"\x0estopped_by_run\x18\n" +
+	" \x01(\tR\fstoppedByRun\"B\n" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
-	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xdc\x02\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xc9\x03\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -7127,7 +7401,12 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\n" +
 	" \x01(\tR\x05queue\x12%\n" +
 	"\x0escheduled_time\x18\v \x01(\tR\rscheduledTime\x12\x14\n" +
-	"\x05extra\x18\f \x01(\bR\x05extra\"\xcf\x01\n" +
+	"\x05extra\x18\f \x01(\bR\x05extra\x12\x12\n" +
+	"\x04late\x18\r \x01(\bR\x04late\x12\x12\n" +
+	"\x04only\x18\x0e \x01(\bR\x04only\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\x0f \x01(\tR\tstoppedBy\x12$\n" +
+	"\x0estopped_by_run\x18\x10 \x01(\tR\fstoppedByRun\"\xcf\x01\n" +
 	"\bJobEvent\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -7150,7 +7429,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -7206,9 +7485,11 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*NamedJob)(nil),          // 51: hearth.replog.v1.NamedJob
 	(*Notice)(nil),            // 52: hearth.replog.v1.Notice
 	(*Schedule)(nil),          // 53: hearth.replog.v1.Schedule
-	(*Span)(nil),              // 54: hearth.replog.v1.Span
-	(*Run)(nil),               // 55: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 56: hearth.replog.v1.JobEvent
+	(*QueuedRun)(nil),         // 54: hearth.replog.v1.QueuedRun
+	(*Backfill)(nil),          // 55: hearth.replog.v1.Backfill
+	(*Span)(nil),              // 56: hearth.replog.v1.Span
+	(*Run)(nil),               // 57: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 58: hearth.replog.v1.JobEvent
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	3,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -7280,16 +7561,18 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	8,  // 66: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
 	50, // 67: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
 	53, // 68: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	55, // 69: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	56, // 70: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	57, // 69: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	58, // 70: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
 	52, // 71: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	54, // 72: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
-	54, // 73: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	56, // 72: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
+	54, // 73: hearth.replog.v1.Schedule.queued:type_name -> hearth.replog.v1.QueuedRun
+	55, // 74: hearth.replog.v1.Schedule.backfill:type_name -> hearth.replog.v1.Backfill
+	56, // 75: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -7319,7 +7602,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -43,17 +43,18 @@ class Job:
         """Returns the output of `hearth job show -o json`, with keys such as `reason` and `exit_code`."""
         return dict(self._cluster.call("job show", "--", self.id))
 
-    def wait(self, timeout: float | None = None) -> None:
+    def wait(self, timeout: float | str | None = None) -> None:
         """Waits until the job has finished, including its retries. A timeout or Ctrl-C leaves the job running.
 
         Args:
-            timeout: The limit in seconds, which is raised to at least one. By default there is none.
+            timeout: The limit in seconds, which is raised to at least one, or a duration such as `"90min"`.
+                By default there is none.
 
         Raises:
             JobFailedError: The job has failed or was killed. The message has the reason.
             TimeoutError: The job is still active after `timeout`.
         """
-        limit = None if timeout is None else f"{max(timeout, 1):.3f}s"
+        limit = timeout if timeout is None or isinstance(timeout, str) else f"{max(timeout, 1):.3f}s"
         job = self._cluster.call("wait", *_cli.flags(timeout=limit), "--", self.id)
         if job["state"] != "FINISHED":
             raise JobFailedError(f"job {self.id} {job['state']}: {job['reason']}", self, job["exit_code"])

@@ -29,6 +29,7 @@ from pyspark.sql.udtf import AnalyzeResult
 
 from ._advice import remedy
 from ._cluster import Cluster
+from ._deletions import Deletions
 from ._errors import HearthError
 from ._failover import FailoverChannel
 from ._log import log
@@ -50,6 +51,8 @@ CHECK_SECONDS = 1.0
 
 # Notebooks.java refuses to append to the output of another process.
 _PROCESS_ID = uuid.uuid4().hex
+
+_deletions = Deletions()
 
 _warned_of_catalog = False
 
@@ -155,12 +158,15 @@ class Session:
     def report_changes(self) -> None:
         """Tells the server and the session's UDFs what has changed in the project."""
         with self._project_lock:
-            changes = self.project.changes() if self.project else None
-            if not self.project or not changes:
+            if not self.project:
                 return
-            self._ask("report", files=self.project.describe_changes(changes))
+            changes, deleted = self.project.changes(), _deletions.in_project(self.project.directory)
+            if not changes and not deleted:
+                return
+            self._ask("report", files=changes, deleted=deleted)
+            _deletions.forget(self.project.directory, deleted)
             edits = self.edits | self.project.edits(changes)
-            edits |= {name: stamp is not None for name, stamp in changes.items() if name in edits}
+            edits |= {name: now is not None for name, now in changes.items() if name in edits}
             if edits != self.edits:  # changes.py reads this setting. A running stream keeps its old value.
                 self.spark.conf.set("spark.hearth.changedFiles", json.dumps(edits))
                 self._edited_module = self._edited_module or next(filter(self.project.is_module, edits), "")
@@ -170,7 +176,8 @@ class Session:
     def _check_project(self) -> None:
         if self.project is None:
             return
-        if len(self.project) > MAX_ENTRIES_TO_CHECK and time.monotonic() < self._next_check:
+        checked_recently = len(self.project) > MAX_ENTRIES_TO_CHECK and time.monotonic() < self._next_check
+        if checked_recently and not _deletions.in_project(self.project.directory):
             return
         self.report_changes()
         self._next_check = time.monotonic() + CHECK_SECONDS
@@ -213,6 +220,8 @@ class Session:
         written = self._ask("output", since=self._started_ms, known=list(announced))["paths"]
         names = _whole_datasets(written)
         announced.update(names)
+        if names and self.project:
+            _deletions.watch([self.project.directory / name for name in names])
         if names:
             paths = [self._for_spark(name) for name in names]
             calls = some([f'hearth_spark.download("{path}")' for path in paths])

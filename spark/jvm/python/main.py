@@ -15,6 +15,73 @@ NO_EXCEPTION_FILE = os.path.abspath(".hearth-no-exception")
 # EarlierRuns.java reads this record.
 DELETED_FILE = os.path.abspath(".hearth-deleted")
 
+# The worker reports this note while the driver runs. FailedThreads.java writes it for a thread of the JVM.
+FAILED_THREAD_FILE = os.path.abspath(".hearth-failed-thread")
+
+
+def note_failed_threads():
+    """Notes a thread that dies of an exception, because the job would look healthy without it."""
+    import threading
+
+    report = getattr(threading, "excepthook", None)  # since Python 3.8
+
+    def hook(failure):
+        report(failure)
+        if failure.exc_type is SystemExit or failure.thread is None:
+            return
+        import traceback
+
+        try:
+            with open(FAILED_THREAD_FILE, "w", encoding="utf-8", errors="replace") as note:
+                note.write("the thread %s has died\n" % failure.thread.name)
+                traceback.print_exception(failure.exc_type, failure.exc_value, failure.exc_traceback, file=note)
+        except OSError:
+            pass  # the log still has the error
+
+    threading.excepthook = hook
+
+
+# CallSite.java reads this file, and relies on the interval.
+LINE_FILE = os.path.abspath(".hearth-python-line")
+LINE_SECONDS = 1
+
+
+def waiting_line():
+    """Returns FILE:LINE of the program's call that waits for the JVM, or "" unless there is exactly one such line."""
+    lines = set()
+    for frame in sys._current_frames().values():
+        in_spark = False
+        while frame:
+            package = str(frame.f_globals.get("__name__")).partition(".")[0]
+            if package in ("py4j", "pyspark"):
+                in_spark = True
+            elif in_spark and package not in ("threading", "socketserver", "contextlib"):  # Spark's own threads
+                lines.add("%s:%s" % (os.path.basename(frame.f_code.co_filename), frame.f_lineno))
+                break
+            frame = frame.f_back
+    return lines.pop() if len(lines) == 1 else ""
+
+
+def record_lines():
+    """Lets `hearth why` name the line of a slow stage. PySpark tells the JVM the line of collect(), but not of a write."""
+    import _thread
+    from time import sleep
+
+    def sample():
+        written = ""
+        while True:
+            sleep(LINE_SECONDS)
+            try:
+                line = waiting_line()
+                if line != written:
+                    with open(LINE_FILE, "wb") as record:
+                        record.write(os.fsencode(line))
+                    written = line
+            except Exception:
+                pass  # the note then lacks its line
+
+    _thread.start_new_thread(sample, ())  # a program that joins all of threading.enumerate() does not see it
+
 
 def record_deletions():
     """Lets a scheduled or supervised job append to a dataset that it has first removed with shutil.rmtree."""
@@ -64,10 +131,12 @@ def exit_soon(code):
     timer.start()
 
 
-def mark_no_exception(present):
+def mark_no_exception(present, exit_message=""):
+    """The file holds the message of sys.exit, which cannot be told from other output in the log."""
     try:
         if present:
-            open(NO_EXCEPTION_FILE, "w").close()
+            with open(NO_EXCEPTION_FILE, "w", encoding="utf-8", errors="replace") as marker:
+                marker.write(exit_message)
         else:
             os.remove(NO_EXCEPTION_FILE)
     except OSError:
@@ -81,6 +150,8 @@ def run():
         os.execv(sys.executable, [sys.executable, path])  # for Python's usual error
     variables = become_main(path)
     mark_no_exception(True)
+    note_failed_threads()
+    record_lines()
     if "_HEARTH_RECURS" in os.environ and hasattr(sys, "addaudithook"):
         record_deletions()
     try:
@@ -90,6 +161,8 @@ def run():
     except SystemExit as request:
         if request.code is not None and request.code != 0:
             exit_soon(request.code % 256 if isinstance(request.code, int) else 1)
+            if not isinstance(request.code, int) and os.getpid() == pid:
+                mark_no_exception(True, str(request.code))
         raise
     except BaseException as error:
         if os.getpid() == pid:  # not in a forked child

@@ -10,6 +10,8 @@ import sys
 import zipimport
 
 SPARK_LIB = os.path.join(os.environ.get("SPARK_HOME", "/nonexistent"), "python", "lib", "")
+# Spark also puts a jar on sys.path, and the JVM has resolved the links in its path.
+SPARK_JARS = os.path.join(os.path.realpath(os.path.join(os.environ.get("SPARK_HOME", "/nonexistent"), "jars")), "")
 # A virtual environment keeps what the zip file lacks. A user who can write there can also replace its interpreter.
 OWN_CACHE = os.path.join(sys.prefix, "__pycache__") if sys.prefix != getattr(sys, "base_prefix", sys.prefix) else None
 
@@ -37,11 +39,31 @@ def write_own(name, code):
         pass  # the environment is read-only
 
 
+def identity(path):
+    """Returns a value that changes when the file does."""
+    try:
+        stat = os.stat(path)
+    except OSError:
+        return None
+    return stat.st_ino, stat.st_size, stat.st_mtime_ns
+
+
 class SparkImporter(zipimport.zipimporter):
     def __init__(self, path):
-        if not path.startswith(SPARK_LIB):
+        if not path.startswith((SPARK_LIB, SPARK_JARS)):
             raise ImportError(path)
         super().__init__(path)
+        self.indexed = identity(self.archive)
+
+    def invalidate_caches(self):
+        """Unlike the inherited method, this reads the archive's index again only if the archive has changed.
+
+        PySpark calls it before every task, on the importer of each package, which would cost about 0.1 s of CPU time.
+        """
+        current = identity(self.archive)
+        if current != self.indexed and sys.version_info >= (3, 10):  # older importers never read it again
+            self.indexed = current
+            super().invalidate_caches()
 
     def get_filename(self, module):
         """Unlike the inherited method, this does not compile the module."""

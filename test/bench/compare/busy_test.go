@@ -24,7 +24,7 @@ const (
 	nearlyFull = 20
 
 	// The numbers of tasks, which take five seconds each.
-	longJobTasks, equalJobTasks, stageTasks = 4000, 72, 300
+	longJobTasks, stageTasks = 4000, 300
 
 	// starvedAfter is how long a small job waits for an executor. A longer wait is reported as this long.
 	starvedAfter = 2 * time.Minute
@@ -36,7 +36,6 @@ const (
 	besideOwner  = "first executor beside its owner's job"
 	workingCores = "cores that run three users' tasks"
 	starvedJobs  = "of those users, without an executor"
-	sixJobs      = "six equal jobs"
 	shuffleJob   = "job with a shuffle"
 )
 
@@ -50,7 +49,7 @@ func TestBusy_Benchmark(t *testing.T) {
 			if side == "yarn" {
 				return measureSmallJobs(t, startBusyYARN(t, s))
 			}
-			return measureSmallJobs(t, startBusyHearth(t, s, e2e.Binary))
+			return measureSmallJobs(t, startBusyHearth(t, s))
 		})
 		samples.compare(r, besideOthers, "hearth", "yarn", 0.5)
 		samples.compare(r, besideOwner, "hearth", "yarn", 0.5)
@@ -63,19 +62,9 @@ func TestBusy_Benchmark(t *testing.T) {
 		r.Note("A wait of %.0f s means that the job got no executor in that time.", starvedAfter.Seconds())
 		r.Note("YARN's Fair Scheduler preempts for a job that is below its share for 5 s, and kills 15 s later.")
 	})
-	t.Run("equal", func(t *testing.T) {
-		binaries := map[string]string{"now": e2e.Binary, "before": os.Getenv("HEARTH_BENCH_BEFORE")}
-		if binaries["before"] == "" {
-			r.PeerMissing(sixJobs, 1.1, "set BEFORE to an older revision")
-			return
-		}
-		inPairs(t, "now", "before", func(t *testing.T, side string) map[string]float64 {
-			return map[string]float64{sixJobs: startBusyHearth(t, s, binaries[side]).measureEqualJobs(t)}
-		}).compare(r, sixJobs, "now", "before", 1.1)
-	})
 	t.Run("shuffle", func(t *testing.T) {
 		inPairs(t, "disturbed", "alone", func(t *testing.T, side string) map[string]float64 {
-			return map[string]float64{shuffleJob: startBusyHearth(t, s, e2e.Binary).measureShuffle(t, side == "disturbed")}
+			return map[string]float64{shuffleJob: startBusyHearth(t, s).measureShuffle(t, side == "disturbed")}
 		}).compare(r, shuffleJob, "disturbed", "alone", 1.3)
 	})
 	r.Note("Spark %s without class sharing; %d workers that offer %d cores; %s.", s.Version, busyWorkers, busyCores, e2e.DescribeMachine())
@@ -224,15 +213,12 @@ type busyHearth struct {
 	tokens  map[string]string // files, by user
 }
 
-func startBusyHearth(t *testing.T, s e2e.SparkInstall, binary string) busyHearth {
+func startBusyHearth(t *testing.T, s e2e.SparkInstall) busyHearth {
 	size := e2e.Size{Masters: 1, Workers: busyWorkers, Cores: busyCores, Memory: fmt.Sprint(busyGiB, "g")}
-	return startHearthOfSize(t, s, binary, size)
+	return startHearthOfSize(t, s, size)
 }
 
-func startHearthOfSize(t *testing.T, s e2e.SparkInstall, binary string, size e2e.Size) busyHearth {
-	current := e2e.Binary
-	e2e.Binary = binary // for both the daemons and the CLI
-	t.Cleanup(func() { e2e.Binary = current })
+func startHearthOfSize(t *testing.T, s e2e.SparkInstall, size e2e.Size) busyHearth {
 	h := busyHearth{e2e.NewSparkCluster(t, size, s), s, map[string]string{}}
 	for _, user := range []string{"ann", "bob", "cy", "dee"} {
 		h.tokens[user] = h.CreateToken(t, model.RoleSubmitter, user)
@@ -290,17 +276,6 @@ func (h busyHearth) awaitFinished(t *testing.T, ids ...model.JobID) {
 			t.Fatalf("%s is %s (%s), want FINISHED", id, v.State, v.Reason)
 		}
 	}
-}
-
-// measureEqualJobs returns the seconds from the submission of six jobs to the end of the last.
-func (h busyHearth) measureEqualJobs(t *testing.T) float64 {
-	began := time.Now()
-	var ids []model.JobID
-	for range 6 {
-		ids = append(ids, h.submit(t, "ann", newSleepingJob(t, "map", equalJobTasks)))
-	}
-	h.awaitFinished(t, ids...)
-	return time.Since(began).Seconds()
 }
 
 // measureShuffle returns the seconds that a job with a shuffle takes. If it is disturbed, another user submits a

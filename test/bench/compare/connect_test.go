@@ -78,6 +78,10 @@ func TestConnect_Benchmark(t *testing.T) {
 	})
 
 	r := bench.NewReport("connect")
+	t.Run("width", func(t *testing.T) {
+		awaitArchives(t, h)
+		measureConnectWidth(t, r, h.Masters[0], s.On(h.Driver).StartConnectClient(t, url), url)
+	})
 	limits := map[string]float64{metricSmall: 1.1, metricLarge: 1.1, metricCold: 0.5, metricWarm: 0.15}
 	for _, metric := range []string{metricSmall, metricLarge, metricCold, metricWarm} {
 		pairs := bench.Pairs{A: samples[[2]string{"peer", metric}], B: samples[[2]string{"hearth", metric}]}

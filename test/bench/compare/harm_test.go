@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/bench"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -17,8 +16,6 @@ import (
 const (
 	shortJobPause = 30 * time.Second
 	idleShortJobs = 3
-
-	unevenSeconds = "5,240,15,120,30,60"
 )
 
 var (
@@ -28,11 +25,9 @@ var (
 
 // The measurements of TestHarm_Benchmark.
 const (
-	longJob    = "long job"
-	lostTasks  = "killed or failed tasks"
-	shortJob   = "short job"
-	unevenJobs = "two jobs with uneven tasks"
-	briefTasks = "200 brief tasks beside long ones"
+	longJob   = "long job"
+	lostTasks = "killed or failed tasks"
+	shortJob  = "short job"
 )
 
 // Measures what a job with long tasks and another user's jobs cost each other.
@@ -51,33 +46,12 @@ func TestHarm_Benchmark(t *testing.T) {
 		t.Run(run.name, func(t *testing.T) {
 			samples := inPairs(t, "together", "alone", func(t *testing.T, side string) map[string]float64 {
 				long := newLongJob(t, twoWaves(run.size), run.tasks...)
-				return startHearthOfSize(t, s, e2e.Binary, run.size).measureHarm(t, long, side == "together")
+				return startHearthOfSize(t, s, run.size).measureHarm(t, long, side == "together")
 			})
 			r.Note("ONLY=%s:", run.name)
 			samples.compare(r, longJob, "together", "alone", 1.1)
 			samples.compare(r, shortJob, "together", "alone", 1.2)
 			r.Figure(lostTasks, "tasks", samples[lostTasks+", together"])
-		})
-	}
-
-	// What it costs a job to wait for the tasks of another one.
-	binaries := map[string]string{"now": e2e.Binary, "before": os.Getenv("HEARTH_BENCH_BEFORE")}
-	for _, run := range []struct {
-		name, metric string
-		measure      func(busyHearth, *testing.T) map[string]float64
-		target       float64
-	}{
-		{"uneven", unevenJobs, busyHearth.measureUnevenJobs, 1.05},
-		{"brief", briefTasks, busyHearth.measureBriefTasks, 2},
-	} {
-		t.Run(run.name, func(t *testing.T) {
-			if binaries["before"] == "" {
-				r.PeerMissing(run.metric, run.target, "set BEFORE to an older revision")
-				return
-			}
-			inPairs(t, "now", "before", func(t *testing.T, side string) map[string]float64 {
-				return run.measure(startHearthOfSize(t, s, binaries[side], threeWorkers), t)
-			}).compare(r, run.metric, "now", "before", run.target)
 		})
 	}
 	r.Note("Spark %s without class sharing; %s.", s.Version, e2e.DescribeMachine())
@@ -130,43 +104,6 @@ func (h busyHearth) measureHarm(t *testing.T, long longTaskJob, together bool) m
 		lostTasks: float64(long.attempts(t) - long.tasks),
 		shortJob:  bench.Median(shortSeconds),
 	}
-}
-
-// measureUnevenJobs runs equal jobs of two users, a minute apart, until both have ended.
-func (h busyHearth) measureUnevenJobs(t *testing.T) map[string]float64 {
-	anns, bobs := newLongJob(t, 60, unevenSeconds), newLongJob(t, 60, unevenSeconds)
-	began, first := time.Now(), h.submit(t, "ann", anns.sleepingJob)
-	<-time.After(time.Minute)
-	h.awaitFinishedQuietly(t, first, h.submit(t, "bob", bobs.sleepingJob))
-	return map[string]float64{
-		unevenJobs: time.Since(began).Seconds(),
-		lostTasks:  float64(anns.attempts(t) - anns.tasks + bobs.attempts(t) - bobs.tasks),
-	}
-}
-
-// measureBriefTasks runs Bob's job of 200 tasks of five seconds, once Ann's tasks of nine minutes fill the cluster.
-func (h busyHearth) measureBriefTasks(t *testing.T) map[string]float64 {
-	anns := newLongJob(t, twoWaves(threeWorkers), "540")
-	h.submit(t, "ann", anns.sleepingJob)
-	e2e.Eventually(t, e2e.SparkWithin, "Ann's tasks fill the cluster", func() string {
-		if started := anns.attempts(t); started < anns.tasks/2 {
-			return fmt.Sprint(started, " have started")
-		}
-		return ""
-	})
-	bobs := h.submit(t, "bob", newLongJob(t, 200, "5").sleepingJob)
-	h.awaitFinishedQuietly(t, bobs)
-	return map[string]float64{briefTasks: secondsToEnd(t, h.Describe(t, bobs))}
-}
-
-// awaitFinishedQuietly is awaitFinished for jobs of many minutes. Its polling does not compete with the JVMs.
-func (h busyHearth) awaitFinishedQuietly(t *testing.T, ids ...model.JobID) {
-	for _, id := range ids {
-		for began := time.Now(); !h.Describe(t, id).Terminal && time.Since(began) < time.Hour; {
-			<-time.After(time.Second)
-		}
-	}
-	h.awaitFinished(t, ids...)
 }
 
 // secondsToEnd returns the time from a job's submission to its end.

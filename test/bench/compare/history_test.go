@@ -4,12 +4,15 @@ package compare
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,20 +23,36 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// Compares the CPU time of a SQL job with and without the log archive and the event log, and then the time to that
-// job's Spark UI with start-history-server.sh on the same log.
+// Compares the CPU time of a SQL job with and without the log archive and the event log. Then compares the time to a
+// finished job's Spark UI with start-history-server.sh on the same log, for a usual log and for one ten times as large.
 func TestHistory_Benchmark(t *testing.T) {
 	s, sharing := e2e.StandaloneInstall(t), os.Getenv("HEARTH_BENCH_SHARING") != "false"
-	// The archive has no switch, but this store takes nothing.
-	on, off := historyCluster(t, s, sharing), historyCluster(t, s, sharing, e2e.Key("archive.store", "/dev/null/off"))
-	r := bench.NewReport("history")
-	measureArchiving(t, r, on, off)
-
-	events, dir := e2e.Glob(t, on.DataDir(on.Workers[0]), "work/driver-*/1/.hearth-events/eventlog_v2_*")[0], t.TempDir()
-	app := strings.TrimPrefix(path.Base(events), "eventlog_v2_")
-	if err := os.Rename(e2e.CopyInto(t, dir, path.Join(events, "../0")), path.Join(dir, app)); err != nil {
+	on, r := historyCluster(t, s, sharing), bench.NewReport("history")
+	t.Run("archiving", func(t *testing.T) {
+		// The archive has no switch, but this store takes nothing.
+		measureArchiving(t, r, on, historyCluster(t, s, sharing, e2e.Key("archive.store", "/dev/null/off")))
+	})
+	t.Run("ui", func(t *testing.T) {
+		usual, large := measureUI(t, r, s, on, 2_000), measureUI(t, r, s, on, 20_000)
+		r.RatioAtMost("to the Spark UI, ten times the tasks", bench.Pairs{A: large, B: usual}, 12)
+	})
+	r.Note("Spark %s; three masters and one worker; class sharing: %t; %s.", s.Version, sharing, e2e.DescribeMachine())
+	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// measureUI runs a job of that many tasks, and returns the seconds until Hearth shows its Spark UI.
+func measureUI(t *testing.T, r *bench.Report, s e2e.SparkInstall, on *e2e.Cluster, tasks int) []float64 {
+	program := filepath.Join(t.TempDir(), "tasks.py")
+	writeText(t, program, startSession+fmt.Sprintf(`spark.range(0, %d, 1, %[1]d).write.mode("append").format("noop").save()`, tasks))
+	job := e2e.StartLogged(t, "job", on.Env(on.MasterList), e2e.Binary, "spark", "submit", "--wait", program)
+	job.Succeed(t)
+	awaitArchived(t, on)
+	driver, dir := job.AwaitLog(t, `driver-\d+-\d+`)[0], t.TempDir()
+	events := e2e.Glob(t, on.DataDir(on.Workers[0]), "work/"+driver+"/1/.hearth-events/eventlog_v2_*")[0]
+	app := strings.TrimPrefix(path.Base(events), "eventlog_v2_")
+	copyEventLog(t, events, dir)
 	hearth := func(context.Context) (float64, error) {
 		took := timePage(t, time.Now(), "http://"+on.Masters[0].HTTP+"/proxy/"+app+"/")
 		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "job", "list").WantCode(t, 0).Stdout)
@@ -55,13 +74,35 @@ func TestHistory_Benchmark(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Figure("to the Spark UI, hearth", "s", pairs.A)
-	r.Figure("to the Spark UI, start-history-server.sh", "s", pairs.B)
-	r.RatioAtMost("to the Spark UI, hearth / start-history-server.sh", pairs, 1)
-	r.Note("Spark %s; three masters and one worker; class sharing: %t; %s.", s.Version, sharing, e2e.DescribeMachine())
-	if err := r.WriteTable(os.Stdout); err != nil {
+	metric := fmt.Sprintf("to the Spark UI of %d tasks", tasks)
+	r.Figure(metric+", hearth", "s", pairs.A)
+	r.Figure(metric+", start-history-server.sh", "s", pairs.B)
+	r.RatioAtMost(metric+", hearth / start-history-server.sh", pairs, 1)
+	return pairs.A
+}
+
+// copyEventLog copies a driver's event log into a History Server's directory, in Spark's rolling layout. Spark 4.1 looks
+// only for that layout if a page is requested before its first scan. The copy lacks the lines that are not Spark's.
+func copyEventLog(t *testing.T, events, dir string) {
+	to := path.Join(dir, path.Base(events))
+	if err := os.CopyFS(to, os.DirFS(events)); err != nil {
 		t.Fatal(err)
 	}
+	snapshots := regexp.MustCompile(`(?s)\{"Event":"HearthSnapshotStart".*?"HearthSnapshotEnd"\}\n`)
+	var log strings.Builder
+	for offset := 0; ; {
+		data, err := os.ReadFile(path.Join(events, "..", strconv.Itoa(offset)))
+		if errors.Is(err, fs.ErrNotExist) && offset > 0 {
+			break
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		log.Write(snapshots.ReplaceAll(data, nil))
+		offset += len(data)
+	}
+	t.Logf("the event log has %d MiB", log.Len()>>20)
+	writeText(t, path.Join(to, strings.Replace(path.Base(events), "eventlog_v2", "events_1", 1)), log.String())
 }
 
 func historyCluster(t *testing.T, s e2e.SparkInstall, sharing bool, masterFlags ...string) *e2e.Cluster {
@@ -150,21 +191,25 @@ func daemonsCPU(t *testing.T, c *e2e.Cluster) (seconds float64) {
 		if !daemons.MatchString(p.Cmdline) {
 			continue
 		}
-		process, err := procfs.NewProc(p.PID)
-		if err != nil {
-			t.Fatal(err)
-		}
-		stat, err := process.Stat()
-		if err != nil {
-			t.Fatal(err)
-		}
-		seconds += stat.CPUTime()
+		seconds += cpuSeconds(t, p.PID)
 		found++
 	}
 	if want := len(c.Masters) + 2*len(c.Workers); found != want {
 		t.Fatalf("found %d daemons, want %d", found, want)
 	}
 	return seconds
+}
+
+func cpuSeconds(t *testing.T, pid int) float64 {
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stat, err := process.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return stat.CPUTime()
 }
 
 // timePage loads a page until it has status 200. Like a browser, it stays on Hearth's waiting page for a second.

@@ -27,7 +27,7 @@ against a peer in alternating runs. Compare the ratios: absolute rates depend
 on the machine and its load.`,
 		SilenceUsage: true,
 	}
-	root.AddCommand(newPlace(), newBurst(), newRun(), newArray(), newScale(), newReplay())
+	root.AddCommand(newPlace(), newBurst(), newRun(), newArray(), newScale(), newWidth(), newReplay())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal terminates the process
 	if root.ExecuteContext(ctx) != nil {
@@ -132,11 +132,16 @@ func newScale() *cobra.Command {
 	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Scale(ctx, conf) })
 }
 
+func newWidth() *cobra.Command {
+	var conf bench.WidthConfig
+	cmd := &cobra.Command{Use: "width", Short: "Measure the CPU time of everyday commands on large inputs (needs root)"}
+	cmd.Flags().StringVar(&conf.Only, "only", "", "run one part: download, array, unchanged, grep or queue")
+	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Width(ctx, conf) })
+}
+
 func newReplay() *cobra.Command {
 	var conf bench.ReplayConfig
 	cmd := &cobra.Command{Use: "replay", Short: "Compare the waits on a job log with EASY backfilling, in virtual time"}
 	cmd.Flags().StringVar(&conf.Trace, "trace", "", "path of a log in the Standard Workload Format (required)")
-	cmd.Flags().StringVar(&conf.Before, "before", "", "path of an older hearth binary to compare with")
-	cmd.Flags().StringVar(&conf.Plot, "plot", "", "write an SVG plot to this file")
 	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Replay(ctx, conf) })
 }

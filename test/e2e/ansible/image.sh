@@ -13,7 +13,7 @@ chmod 755 "$root"
 	--include=systemd-sysv,dbus,openssh-server,sudo,iproute2 \
 	--customize-hook='mkdir -p "$1/srv/mirror/partial" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG \
 		apt-get install -qq --download-only -o Dir::Cache::Archives="$1/srv/mirror" \
-		default-jre-headless python3 python3-apt python3-venv procps'
+		openjdk-17-jre-headless python3 python3-apt python3-venv procps'
 
 cd "$root/srv/mirror"
 rm -r partial lock

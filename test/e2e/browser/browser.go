@@ -72,6 +72,21 @@ func New(t *testing.T, trusted *x509.Certificate, more ...chromedp.ExecAllocator
 	return b
 }
 
+// NewTab opens another tab of the same browser, which shares its cookies and connections.
+func (b *Browser) NewTab(t *testing.T) *Browser {
+	t.Helper()
+	ctx, end := chromedp.NewContext(b.ctx)
+	tab := &Browser{ctx: ctx}
+	t.Cleanup(func() {
+		end()
+		tab.notes.Wait()
+	})
+	if err := chromedp.Do(ctx, chromedp.Func(tab.listen)); err != nil {
+		t.Fatalf("open a tab: %v", err)
+	}
+	return tab
+}
+
 // listen starts recording page events.
 func (b *Browser) listen(ctx context.Context, target *chromedp.Target) error {
 	if _, err := cdp.Call(ctx, target, network.Enable, network.EnableParams{}); err != nil {
@@ -213,6 +228,22 @@ func (b *Browser) Press(t *testing.T, action, element string) {
 	Eval[bool](t, b, fmt.Sprintf(`window.pressed = true; window.confirm = () => true;
 		document.querySelector('form[action$=%q] button').click(); true`, action))
 	b.await(t, element, "!window.pressed && e.getClientRects().length > 0")
+}
+
+// Enter presses that key on a link or in a form, and waits until the next page has element.
+func (b *Browser) Enter(t *testing.T, element string) {
+	t.Helper()
+	Eval[bool](t, b, `window.pressed = true; window.confirm = () => true; true`)
+	b.Do(t, chromedp.KeyEvent("\r"))
+	b.await(t, element, `!window.pressed && document.readyState === "complete"`)
+}
+
+// Back goes to the previous page, and waits until that has element.
+func (b *Browser) Back(t *testing.T, element string) {
+	t.Helper()
+	from := Eval[string](t, b, `location.href`)
+	_, _ = chromedp.Run(b.ctx, chromedp.Evaluate[bool](`history.back(); true`)) // the navigation may cut off the result
+	b.await(t, element, fmt.Sprintf(`location.href !== %q && document.readyState === "complete"`, from))
 }
 
 // LogIn submits a token on the login form, and waits until the next page shows element.

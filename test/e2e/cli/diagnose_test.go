@@ -92,7 +92,7 @@ func TestRunbook_Diagnose(t *testing.T) {
 		runDiagnoseSection(t, c, dir, "## Check the cluster").WantCode(t, 0)
 		c.SameState(t) // the survivor knows the token
 		c.NoQuorum = true
-		want := []string{"no leader", "1 of 3 voters reachable", "docs/operators/lost-quorum.md"}
+		want := []string{"no leader", "1 of 3 voters reachable", "docs/operators/backup.md"}
 		for _, m := range c.Masters[1:] {
 			m.Proc.Kill9(t)
 			want = append(want, m.ID+" at "+m.GRPC)

@@ -19,7 +19,7 @@ import (
 )
 
 // quickstartHeading is the section of the TLS walkthrough that the test runs.
-const quickstartHeading = "## Steps"
+const quickstartHeading = "## Try a TLS cluster on one machine"
 
 var (
 	killedLine   = regexp.MustCompile(`Killed +hearth master --data-dir m(\d)`)
@@ -31,7 +31,7 @@ var (
 // namespace.
 func TestDocs_TLSWalkthrough(t *testing.T) {
 	testtier.Long(t)
-	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/tls-walkthrough.md"), quickstartHeading, "sh")
+	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/enable-security.md"), quickstartHeading, "sh")
 	if len(steps) != 4 {
 		t.Fatalf("the quick start has %d blocks, want 4", len(steps))
 	}
@@ -115,13 +115,12 @@ func runDocSteps(t *testing.T, steps []string) e2e.Result {
 
 // Each step of the tutorial must print exactly its text block.
 func TestDocs_BatchTutorial(t *testing.T) {
-	page := e2e.RepoPath("docs/users/batch-tutorial.md")
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := e2e.RepoPath("docs/users/batch-jobs.md")
 	var steps, want []string
-	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(string(text), -1) {
+	for _, heading := range []string{
+		"## Start a trial cluster", "## Run a command", "## Run a job array", "## Run a command for each input",
+		"## Resume after a failure", "## Fetch the results of tasks", "## Stop the trial cluster",
+	} {
 		steps = append(steps, e2e.DocBlocks(t, page, heading, "sh")...)
 		want = append(want, strings.Join(e2e.DocBlocks(t, page, heading, "text"), ""))
 	}
@@ -133,13 +132,13 @@ func TestDocs_BatchTutorial(t *testing.T) {
 
 // The cluster has four cores, so the guide's job can run only by preempting its service.
 func TestDocs_SharingGuide(t *testing.T) {
-	page, tutorial := e2e.RepoPath("docs/operators/sharing.md"), e2e.RepoPath("docs/users/batch-tutorial.md")
-	steps := e2e.DocBlocks(t, tutorial, "## 1. Start a cluster", "sh")
+	page, tutorial := e2e.RepoPath("docs/operators/sharing.md"), e2e.RepoPath("docs/users/batch-jobs.md")
+	steps := e2e.DocBlocks(t, tutorial, "## Start a trial cluster", "sh")
 	steps = append(steps, "hearth submit --wait -- true") // waits for the worker
 	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(e2e.ReadText(t, page), -1) {
 		steps = append(steps, e2e.DocBlocks(t, page, heading, "sh")...)
 	}
-	r := runDocSteps(t, append(steps, e2e.DocBlocks(t, tutorial, "## 7. Stop the cluster", "sh")...))
+	r := runDocSteps(t, append(steps, e2e.DocBlocks(t, tutorial, "## Stop the trial cluster", "sh")...))
 	for _, want := range []string{"policy fair", "airflow", "deleted queue adhoc"} {
 		if !strings.Contains(r.Stdout, want) {
 			t.Errorf("the output does not contain %q", want)

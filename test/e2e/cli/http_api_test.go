@@ -15,7 +15,7 @@ import (
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
-// Runs docs/reference/http-api.md against a standby of a secured cluster, with a submitter's token and no
+// Runs docs/reference/api.md against a standby of a secured cluster, with a submitter's token and no
 // client certificate.
 func TestDocs_HTTPAPI(t *testing.T) {
 	testtier.Long(t)
@@ -26,7 +26,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	}
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1})
-	page, standby := e2e.RepoPath("docs/reference/http-api.md"), c.Standbys(t)[0]
+	page, standby := e2e.RepoPath("docs/reference/api.md"), c.Standbys(t)[0]
 	connect := e2e.DocBlocks(t, page, "## Connect", "sh")[0]
 	shell := func(token, script string) e2e.Result {
 		env := c.Env(c.MasterList, "MASTER_URL=https://"+standby.HTTP, config.EnvTokenFile+"="+token)

@@ -106,5 +106,5 @@ func TestRunbook_LostQuorum(t *testing.T) {
 
 	c.ReplaceMasters(t, lost)
 	e2e.NewMonitor(t).AwaitHealthy(t, c)
-	c.Shell(t, t.TempDir(), e2e.RunbookStep(t, "lost-quorum", "## 3. Start the masters"))
+	c.Shell(t, t.TempDir(), e2e.RunbookStep(t, "backup", "## 3. Start the masters"))
 }

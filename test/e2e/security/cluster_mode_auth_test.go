@@ -62,6 +62,11 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	if r := as(dir, "settings", "set", "default_cores=1").WantCode(t, e2e.RefusedCode); !strings.Contains(r.Stderr, denied) {
 		t.Errorf("settings set as a driver: %q", r.Stderr)
 	}
+	submitDriver := []string{"submit", "--deploy-mode", "cluster", "--detach", "--memory", "64m", "--", "true"}
+	if r := as(dir, submitDriver...).WantCode(t, e2e.RefusedCode); !strings.Contains(r.Stderr, model.DriverTokenFix) {
+		t.Errorf("a driver's own submission of a driver: %q", r.Stderr)
+	}
+	as(dir, slices.Insert(submitDriver, 1, "--token-file", ann)...).WantCode(t, 0)
 	kept := filepath.Join(t.TempDir(), "kept")
 	if err := os.CopyFS(kept, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
@@ -85,8 +90,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	c.Run(t, "wait", id).WantCode(t, 130)
 }
 
-// Regression test: a driver kept the CA bundle from its launch and trusted no master after a CA
-// rotation.
+// A driver that kept the CA bundle from its launch would trust no master after a CA rotation.
 func TestClusterMode_CARotation(t *testing.T) {
 	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "1")

@@ -66,9 +66,10 @@ func TestGroups_ChangesApplyToOpenStreams(t *testing.T) {
 	if !errors.Is(err, model.ErrRejected) {
 		t.Errorf("follow after the removal: got %v, want ErrRejected", err)
 	}
-	req.Stream = api.LogProgress
-	if err := clientAs(t, c, bob).ReadLog(ctx, req, func(api.LogChunk) error { return nil }); !errors.Is(err, model.ErrRejected) {
-		t.Errorf("progress after the removal: got %v, want ErrRejected", err)
+	for _, req.Stream = range []api.LogStream{api.LogProgress, api.LogStages} {
+		if err := clientAs(t, c, bob).ReadLog(ctx, req, func(api.LogChunk) error { return nil }); !errors.Is(err, model.ErrRejected) {
+			t.Errorf("%s after the removal: got %v, want ErrRejected", req.Stream, err)
+		}
 	}
 
 	operator("group add oncall bob")

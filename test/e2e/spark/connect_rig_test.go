@@ -176,7 +176,7 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 // keepaliveStep returns the commands in a section of the guide to keepalive.
 func keepaliveStep(t *testing.T, heading string) string {
 	t.Helper()
-	return e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/keepalive.md"), "## "+heading, "sh")[0]
+	return e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/spark-connect.md"), "## "+heading, "sh")[0]
 }
 
 // gatedSQL returns a query whose only task creates a file and waits for the file "open". It has one row, with n = 7.
@@ -188,20 +188,20 @@ func gatedSQL(gate, client string) string {
 // startGatedDbt builds the guide's project with gatedSQL as its only model, and a test of that model's row.
 func (r *rig) startGatedDbt(t *testing.T, gate string) *e2e.LoggedProcess {
 	t.Helper()
-	g := r.page("docs/users/integrations/dbt.md")
+	g := r.page("docs/users/integrations/spark-connect.md")
 	g.activate(e2e.PythonEnv(t, "dbt"))
-	g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect", "sh")
+	g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect dbt", "sh")
 	g.run(t, g.block(t, "Create a project", "sh")+"rm models/*; mkdir tests").Succeed(t)
 	r.client.write(t, "/home/ann/shop/models/gated.sql", "{{ config(materialized='table', file_format='parquet') }}\n"+gatedSQL(gate, "dbt"))
 	r.client.write(t, "/home/ann/shop/tests/seven.sql", "SELECT count(*) AS found FROM {{ ref('gated') }} WHERE n = '7' HAVING found != 1")
-	return g.run(t, "cd shop\n"+g.block(t, "Run", "sh"))
+	return g.run(t, "cd shop\n"+g.block(t, "Build the models", "sh"))
 }
 
 // startGatedNotebook runs the guide's notebook in the guide's kernel, with gatedSQL as its query. It then prints the
 // notebook.
 func (r *rig) startGatedNotebook(t *testing.T, gate string) *e2e.LoggedProcess {
 	t.Helper()
-	g := r.page("docs/users/integrations/jupyter.md")
+	g := r.page("docs/users/integrations/spark-connect.md")
 	g.activate(e2e.PythonEnv(t, "jupyter"))
 	g.run(t, g.block(t, "Add a kernel", "sh")+"touch report.ipynb").Succeed(t)
 	cell, _, _ := strings.Cut(g.block(t, "Run a notebook", "python"), "spark.sql(")
@@ -350,7 +350,7 @@ StringIndexer(inputCol="name", outputCol="index").fit(spark.table("t")).labels`,
 
 func TestSparkTools_Jupyter(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("docs/users/integrations/jupyter.md")
+		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("docs/users/integrations/spark-connect.md")
 		r := newConnectRig(t, s, quickServers(t))
 		run := func(script string) string {
 			return e2e.StartLogged(t, "jupyter", nil, append(r.client.as(bob), "bash", "-euc", "PATH="+env+"/bin:$PATH\n"+script)...).Succeed(t)
@@ -368,9 +368,8 @@ func TestSparkTools_Jupyter(t *testing.T) {
 		}
 
 		r.operate(t, "queue", "set", "research")
-		for _, heading := range []string{"## Manage your servers", "## Connect with a Spark Connect URL"} {
-			run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), heading, "sh")[0])
-		}
+		run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Manage your servers", "sh")[0])
+		run(e2e.DocBlocks(t, page, "## Connect with a Spark Connect URL", "sh")[0])
 		var list api.ConnectServersView
 		r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list)
 		list.Servers = slices.DeleteFunc(list.Servers, func(s api.ConnectServerView) bool { return !s.Default }) // one may still be exiting

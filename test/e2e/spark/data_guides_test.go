@@ -140,14 +140,15 @@ func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 		g.wantOutput(t, g.block(t, "Trust the cluster", "sh")+g.block(t, "Query with Beeline", "sh"), `\| ada +\| 42 `)
 	})
 	t.Run("dbt", func(t *testing.T) {
-		g := r.page("docs/users/integrations/dbt.md")
+		g := r.page("docs/users/integrations/spark-connect.md")
 		g.activate(env)
-		g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect", "sh")
-		g.run(t, keepaliveStep(t, "Python clients")+g.block(t, "Create a project", "sh")+g.block(t, "Run", "sh")).Succeed(t)
+		g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect dbt", "sh")
+		build := g.block(t, "Build the models", "sh")
+		g.run(t, keepaliveStep(t, "Python clients")+g.block(t, "Create a project", "sh")+build).Succeed(t)
 		// A merge keeps Ada's revenue. A rebuilt table would lose it.
 		notebook.Eval(t, `spark.sql("INSERT OVERWRITE shop.orders VALUES (4, 'bo', 25), (5, 'cy', 1)"); None`)
 		total = 26
-		g.run(t, "cd shop\n"+g.block(t, "Run", "sh")).Succeed(t)
+		g.run(t, "cd shop\n"+build).Succeed(t)
 		notebook.Want(t, `sorted(spark.table("reports.top_customers").collect())`, `[["ada"],["bo"]]`)
 	})
 	wantNoLeak := func() {
@@ -187,7 +188,7 @@ func TestSparkTools_ExampleETL(t *testing.T) {
 func TestSparkTools_UpgradeSpark(t *testing.T) {
 	const try, promote, remove = "Try it on one worker", "Make it the default", "Remove the old release"
 	installs := guideSpark(t, "4.1.4", "4.3.0")
-	r, runbook := newGuideRig(t, installs[0], installs[1]), e2e.NewGuide(e2e.RepoPath("docs/operators/upgrade-spark.md"))
+	r, runbook := newGuideRig(t, installs[0], installs[1]), e2e.NewGuide(e2e.RepoPath("docs/operators/upgrade.md"))
 	r.install(t, installStep, "root", r.hosts...)
 	r.logIn(t)
 	r.operate(t, "settings", "set", "spark.dynamicAllocation.initialExecutors=0", "spark.cores.max=1", "spark.ui.enabled=false",

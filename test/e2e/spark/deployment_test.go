@@ -138,7 +138,7 @@ func (c deploymentCase) isBatch() bool {
 	return c.submission == hearthSubmit || c.submission == httpAPI
 }
 
-// owner returns the user whom the cluster must record; see docs/reference/security.md and docs/operators/spark.md.
+// owner returns the user whom the cluster must record; see docs/concepts/security.md and docs/operators/spark.md.
 func (c deploymentCase) owner() string {
 	switch {
 	case c.security == requiredTokens, c.security == tlsAndSecret && c.submission == sparkClusterREST:

@@ -14,7 +14,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// Follows docs/getting-started/local-cluster.md. The job runs while the notebook's server is still there.
+// Follows docs/getting-started/tutorial.md. The job runs while the notebook's server is still there.
 func TestSparkConnect_DevRunsThePrintedCellAndAJob(t *testing.T) {
 	const job = `import os
 from pyspark.sql import SparkSession

@@ -10,11 +10,11 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// Follows docs/getting-started/from-yarn.md. The submitter and each host have their own disk.
+// Follows docs/getting-started/migrate.md. The submitter and each host have their own disk.
 func TestSparkDeployment_FromYARN(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		block := func(language string) string {
-			return e2e.DocBlocks(t, e2e.RepoPath("docs/getting-started/from-yarn.md"), "## Submit a job", language)[0]
+			return e2e.DocBlocks(t, e2e.RepoPath("docs/getting-started/migrate.md"), "## Submit a job", language)[0]
 		}
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		r.client.write(t, "/tmp/convert.py", block("python"))

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// guide follows a page of docs/users/integrations on three hosts that require tokens.
+// guide follows a page of the manual on three hosts that require tokens.
 type guide struct {
 	*rig
 	page    string
@@ -35,7 +35,7 @@ func newGuide(t *testing.T, page, user string, installs ...e2e.SparkInstall) *gu
 	for _, s := range installs {
 		r.client.shell(t, "root", "ln -sT "+rigSparkHome(s)+" /opt/spark")
 	}
-	return &guide{rig: r, page: e2e.RepoPath("docs/users/integrations/" + page + ".md"), user: user}
+	return &guide{rig: r, page: e2e.RepoPath(page), user: user}
 }
 
 // activate puts a Python environment on the user's PATH. The hosts reach no package index, so pip only
@@ -102,7 +102,7 @@ func signalProcess(t *testing.T, pid int, signal syscall.Signal) {
 func TestSparkTools_Airflow(t *testing.T) {
 	const polling, following = `Polling driver (driver-[\d-]+)`, `hearth: submitted (driver-[\d-]+)`
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		g := newGuide(t, "airflow", "airflow", s)
+		g := newGuide(t, "docs/users/integrations/airflow.md", "airflow", s)
 		g.activate(e2e.PythonEnv(t, "airflow"))
 		g.issueToken(t, g.block(t, "Give Airflow a token", "sh"))
 		g.profile += "export AIRFLOW__CORE__LOAD_EXAMPLES=false PYTHONUNBUFFERED=1\n" + g.block(t, "Set up SparkSubmitOperator", "sh")
@@ -148,8 +148,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 
 func TestSparkTools_HistoryServer(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		g := newGuide(t, "history-server", "carol", s)
-		g.page = e2e.RepoPath("docs/operators/history-server.md") // not among the integrations
+		g := newGuide(t, "docs/operators/spark.md", "carol", s)
 		g.storeLogin(t)
 		g.client.shell(t, "root", "useradd -m -U spark-history\n"+g.block(t, "Create the directory", "sh"))
 		g.client.shell(t, "spark-history", g.block(t, "Start the server", "sh"))
@@ -240,7 +239,7 @@ func (g *guide) followHistoryLink(t *testing.T, a api.JobView) {
 // Snakemake needs no Spark, but it needs the rig.
 func TestSparkTools_Snakemake(t *testing.T) {
 	countInMatrix(t, sparkInstalls(t)[0].Version)
-	g := newGuide(t, "snakemake", "carol")
+	g := newGuide(t, "docs/users/integrations/snakemake.md", "carol")
 	g.activate(e2e.PythonEnv(t, "snakemake"))
 	g.storeLogin(t)
 	dir := filepath.Join(g.shared, "workflow")

@@ -102,9 +102,9 @@ func TestSparkTools_NightlyGuide(t *testing.T) {
 		if rerun := c.Run(t, "logs", "--stdout", "nightly").Stdout; due == nil || !strings.Contains(rerun, "50 customers (due "+due[1]) {
 			t.Errorf("the rerun printed %q, want the due time of the failed run, %q", rerun, due)
 		}
+		follow("Redo a past day", `2026-12-24: 50 customers`)
 		follow("7. Change it", `updated schedule nightly: 30 \d+ \* \* 1-5`)
 		follow("8. Pause or delete it", "paused schedule", "resumed schedule", "deleted schedule")
-		follow("Redo a past day", `2026-12-24: 50 customers`)
 	})
 }
 

@@ -21,7 +21,7 @@ func (r *rig) fillProject(t *testing.T, s e2e.SparkInstall) {
 		e2e.RunTool(t, "", "cp", "-r", e2e.RunInstaller(t, "tools/install-jars.sh"), r.shared+"/maven")
 		r.client.write(t, r.shared+"/ivy.xml", `<ivysettings><settings defaultResolver="mirror"/><resolvers>
 			<ibiblio name="mirror" m2compatible="true" root="file://`+r.shared+`/maven/"/></resolvers></ivysettings>`)
-		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/delta-lake.md"), "## Configure Spark for Delta", "properties")[0]
+		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/storage.md"), "## Configure Spark for Delta", "properties")[0]
 		properties += regexp.MustCompile(` +`).ReplaceAllString(guide, "=") +
 			"\nspark.databricks.delta.snapshotPartitions=1\nspark.jars.ivySettings=" + r.shared + "/ivy.xml\n"
 	}
@@ -83,10 +83,12 @@ func TestSparkDeployment_OneVersionOfEachFile(t *testing.T) {
 			"local":    "~/venv/bin/python /etc/versions.py local -",
 			"job":      "~/venv/bin/hearth spark submit --follow --project . --exclude orders --properties-file /etc/versions.conf /etc/versions.py job -",
 			"notebook": "~/venv/bin/python /etc/versions.py notebook /etc/versions.conf",
+			"files": "echo '<configuration><property><name>fs.defaultFS</name><value>hdfs://nn</value></property></configuration>' >core-site.xml\n" +
+				"HADOOP_CONF_DIR=$PWD ~/venv/bin/hearth spark submit --files rate.txt,same.txt --properties-file /etc/versions.conf /etc/versions.py files -",
 		} {
 			t.Run(mode, func(t *testing.T) {
 				p := r.inProject(t, "cp -r . ../"+mode+"; cd ../"+mode+"\n"+script)
-				p.AwaitLog(t, "ok deleted") // each wait has its own timeout
+				p.AwaitLog(t, "ok rewritten") // each wait has its own timeout
 				if mode == "notebook" {
 					p.AwaitLog(t, "ok 6 in kept")
 				}

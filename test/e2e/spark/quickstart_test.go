@@ -125,7 +125,7 @@ func TestSparkDeployment_QuickstartAddAndRenew(t *testing.T) {
 		r := newFourHostRig(t, s)
 		r.hosts = append(r.hosts, r.client)
 
-		r.step(t, "Renew the certificates")
+		r.guide.Run(t, r.client.as(rigOperator), "", e2e.RunbookStep(t, "certificates", "## Renew the certificates"))
 		wantMatches(t, r.install(t, installStep, "root", r.hosts...), `(?s)(is running as process.*){7}`)
 		for role, port := range map[string]int{"master": 8080, "worker": 8081} {
 			r.await(t, "the "+role+" presents its new certificate", func() string {

@@ -45,13 +45,13 @@ func (r *rig) startPostgres(t *testing.T, bin string) string {
 // newSecretsRig turns secrets on as their guide says.
 func newSecretsRig(t *testing.T, s e2e.SparkInstall) *rig {
 	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
-	guide, cd := e2e.RepoPath("docs/operators/secrets-key.md"), "cd "+r.tempDir(t)+"\n"
-	keygen, install, _ := strings.Cut(e2e.DocBlocks(t, guide, "## Create the key", "sh")[0], "\n")
+	guide, cd := e2e.RepoPath("docs/operators/enable-security.md"), "cd "+r.tempDir(t)+"\n"
+	keygen, install, _ := strings.Cut(e2e.DocBlocks(t, guide, "## Key for secrets", "sh")[0], "\n")
 	r.client.shell(t, "root", cd+keygen)
 	for _, h := range r.hosts {
 		const file = "/etc/hearth/master.hcl"
 		h.shell(t, "root", cd+install)
-		h.write(t, file, e2e.ReadText(t, h.path(file))+e2e.DocBlocks(t, guide, "## Create the key", "hcl")[0]+"\n")
+		h.write(t, file, e2e.ReadText(t, h.path(file))+e2e.DocBlocks(t, guide, "## Key for secrets", "hcl")[0]+"\n")
 	}
 	return r.withConnect(t, quickServers(t)) // which restarts the masters
 }

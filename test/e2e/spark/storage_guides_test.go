@@ -28,7 +28,7 @@ func newInstalledGuide(t *testing.T, page, sparkVersion string) *guide {
 	r.client.shell(t, ann, "hearth login ann.login")
 	r.operate(t, "settings", "set", "spark.cores.max=1", "spark.ui.enabled=false",
 		"spark.driver.defaultJavaOptions="+e2e.QuickJVM, "spark.executor.defaultJavaOptions="+e2e.QuickJVM)
-	return r.page("docs/users/integrations/" + page + ".md")
+	return r.page(page)
 }
 
 // mirrorMaven makes drivers download their packages from a copy of the artifacts in tools/jars.txt.
@@ -70,7 +70,7 @@ func (r *rig) serve(t *testing.T, port int, script string) *e2e.LoggedProcess {
 
 func TestSparkTools_FilesOnS3(t *testing.T) {
 	const job = "Write and read Parquet"
-	g := newInstalledGuide(t, "s3", "4.1.4")
+	g := newInstalledGuide(t, "docs/users/storage.md", "4.1.4")
 	g.mirrorMaven(t)
 	g.startS3(t, "lake")
 	g.answer(t, g.block(t, "Store your credentials", "sh"), s3KeyID, s3Key)
@@ -81,7 +81,7 @@ func TestSparkTools_FilesOnS3(t *testing.T) {
 
 func TestSparkTools_DeltaLake(t *testing.T) {
 	const job, notebook = "Write, merge and time travel", "Query a Delta table from a notebook"
-	g := newInstalledGuide(t, "delta-lake", "4.1.4")
+	g := newInstalledGuide(t, "docs/users/storage.md", "4.1.4")
 	g.mirrorMaven(t)
 	g.operate(t, "settings", "set", "spark.databricks.delta.snapshotPartitions=1") // instead of 50 tasks for each read of the log
 	g.client.write(t, "/home/ann/delta.conf", g.block(t, "Configure Spark for Delta", "properties"))
@@ -114,14 +114,14 @@ kafka-console-consumer.sh() { %[1]s org.apache.kafka.tools.consumer.ConsoleConsu
 }
 
 func TestSparkTools_Kafka(t *testing.T) {
-	g := newInstalledGuide(t, "kafka", "4.1.4")
+	g := newInstalledGuide(t, "docs/users/streaming.md", "4.1.4")
 	g.mirrorMaven(t)
 	g.startKafka(t)
 	g.run(t, g.block(t, "Send some test messages", "sh")).Succeed(t)
-	g.client.write(t, "/home/ann/count_clicks.py", g.block(t, "Start the stream", "python"))
-	g.run(t, g.block(t, "Start the stream", "sh")).Succeed(t)
+	g.client.write(t, "/home/ann/count_clicks.py", g.block(t, "Count the messages", "python"))
+	g.run(t, g.block(t, "Count the messages", "sh")).Succeed(t)
 	g.wantShownOutput(t, "Read the results")
-	g.run(t, g.block(t, "Stop the stream", "sh")).Succeed(t)
+	g.run(t, g.block(t, "Stop counting", "sh")).Succeed(t)
 }
 
 const coreSite = `<configuration>
@@ -154,7 +154,7 @@ func (r *rig) startHadoop(t *testing.T) {
 // Ann's job saves a table, and another user's notebook reads it.
 func TestSparkTools_HiveAndHDFS(t *testing.T) {
 	const configure, job = "Configure the workers", "Save a table from a job"
-	g := newInstalledGuide(t, "hive", "4.3.0") // which has the Hadoop release of tools/install-yarn.sh
+	g := newInstalledGuide(t, "docs/users/storage.md", "4.3.0") // which has the Hadoop release of tools/install-yarn.sh
 	g.startHadoop(t)
 	for _, h := range g.hosts {
 		h.shell(t, "root", "mkdir -p /etc/hadoop/conf")

@@ -69,6 +69,7 @@ func TestSparkTools_ReadmeAndTutorial(t *testing.T) {
 	n.follow(t, tutorial, "## 2. Submit a job", 1)
 	n.follow(t, tutorial, "## 3. Ask why it failed", 0)
 	n.follow(t, tutorial, "## 4. Add the library", 0)
+	n.run(t, n.Home, `hearth why report.py >why.txt; grep FINISHED why.txt; ! grep "lost about" why.txt`, 0, "") // no note on slowness
 	n.follow(t, tutorial, "## 5. Run it every night", 0)
 	notebooks := e2e.RepoPath("docs/users/notebooks.md")
 	for page, heading := range map[string]string{tutorial: "## 6. Use Spark from a notebook", notebooks: "# Use Spark from a notebook"} {

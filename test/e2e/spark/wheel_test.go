@@ -65,10 +65,10 @@ func (r *rig) inProject(t *testing.T, script string) *e2e.LoggedProcess {
 	return e2e.StartLogged(t, script, nil, append(r.client.as(ann), "bash", "-euc", "mkdir -p shop; cd shop\n"+script)...)
 }
 
-// runPythonGuide runs the first example of docs/users/python-package.md in Ann's project, followed by more code.
+// runPythonGuide runs the Python API's example in docs/users/spark-jobs.md in Ann's project, followed by more code.
 func (r *rig) runPythonGuide(t *testing.T, more string) string {
 	t.Helper()
-	example := e2e.DocBlocks(t, e2e.RepoPath("docs/users/python-package.md"), "## Start", "python")[0]
+	example := e2e.DocBlocks(t, e2e.RepoPath("docs/users/spark-jobs.md"), "## Submit from Python", "python")[0]
 	r.client.write(t, "/etc/example.py", example+"\nprint(*job.logs(), sep='\\n')\n"+more)
 	out := r.inProject(t, "echo swordfish | ~/venv/bin/hearth secret set shop-db; ~/venv/bin/python /etc/example.py").Succeed(t)
 	wantMatches(t, out, "driver: hello 1st 2026-12-31", "udf: hello 1st", "password: 9")
@@ -148,7 +148,7 @@ sys.exit(code)
 // Airflow's scheduler runs the task, so that its retries and its clearing are real.
 func TestSparkTools_AirflowOperator(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		g := newGuide(t, "airflow", "airflow", s)
+		g := newGuide(t, "docs/users/integrations/airflow.md", "airflow", s)
 		g.withUV(t)
 		g.storeLogin(t)
 		g.run(t, e2e.WheelScript(t, g.shared, "airflow")+"mkdir -p airflow/dags; cd "+g.shared+"; mkdir shop; cd shop\n"+e2e.ProjectScript(t, "uv")).Succeed(t)

@@ -417,7 +417,13 @@ func TestSparkResources_ClassSharing(t *testing.T) {
 
 		// Drivers share classes too. An archive that cannot be used only costs speed, and prints nothing.
 		archive := e2e.Glob(t, c.DataDir(sharing), "work/spark-cds/*.jsa")[0]
-		trained, classes := e2e.ReadText(t, archive), []string{"CallCommand.java", "PythonUDFRunner.scala"}
+		trained, classes := e2e.ReadText(t, archive), []string{
+			"CallCommand.java", "PythonUDFRunner.scala",
+			"ServerConnector.java", // the UI
+			"X25519.java",          // the key exchange of encrypted RPCs
+			"ObjectStore.java",     // Hive
+			"org/apache/derby/impl/jdbc/EmbedConnection", // the Derby of Spark 3 names no source files
+		}
 		if !strings.HasPrefix(s.Version, "3.") {
 			classes = append(classes, "ExecuteGrpcResponseSender.scala") // only a loaded class names its source file
 		}

@@ -55,8 +55,8 @@ type workingDay struct {
 }
 
 // Ann and Bob edit projects in notebooks, Ann's backfill fills the cluster, and a service account has a stream and two
-// schedules, of a SQL file and of a jar. Each due time after the first meets one event: a failover, a drain and an
-// upgrade. Only the drain may destroy anything.
+// schedules, of a jar and of a chain of two SQL files. Each due time meets one event: an update of the hosts'
+// libraries, a failover, a drain and an upgrade. Only the drain may destroy anything.
 func TestSparkDeployment_WorkingDay(t *testing.T) {
 	newer := os.Getenv(newerVariable)
 	if newer == "" {
@@ -66,6 +66,8 @@ func TestSparkDeployment_WorkingDay(t *testing.T) {
 		d := newWorkingDay(t, s)
 		d.startWork(t)
 
+		d.waitUntil(t, d.due[0], "the hosts' libraries are updated")
+		d.updateLibraries(t)
 		d.waitUntil(t, d.due[1], "the leader is killed")
 		d.killLeader(t)
 		d.waitUntil(t, d.due[2].Add(-20*time.Second), "the host of Bob's notebook is drained")
@@ -100,6 +102,9 @@ func newWorkingDay(t *testing.T, s e2e.SparkInstall) *workingDay {
 	for _, h := range d.hosts {
 		// An upgrade replaces the file, which a mount point does not allow.
 		h.shell(t, "root", "cd /usr/bin; cp hearth copy; umount hearth; mv copy hearth; ln -s "+e2e.UV(t)+" uv")
+		// The machine's libraries stay as they are when the host updates its own.
+		h.shell(t, "root", "mkdir /tmp/lib-{upper,work}\n"+
+			"mount -t overlay overlay -o lowerdir=/usr/lib,upperdir=/tmp/lib-upper,workdir=/tmp/lib-work /usr/lib")
 	}
 	d.install(t, installStep, "root", d.hosts...)
 	d.logIn(t)
@@ -154,6 +159,7 @@ func (d *workingDay) startWork(t *testing.T) {
 	}
 	schedule := fmt.Sprintf("hearth spark submit --schedule '%s * * * *' --time-zone UTC --notify oncall ", strings.Join(minutes, ","))
 	d.client.shell(t, serviceAccount, fmt.Sprintf(`%s --name sales %ssales.sql --hivevar log=%s/sales.log
+hearth spark submit --name report --after sales --notify oncall %[2]sreport.sql --hivevar sales=%[3]s/sales.log --hivevar log=%[3]s/report.log
 printf '%%s\n' log=%[3]s/invoices.log fail=%d invoices=100 >invoices.properties
 %[1]s --name invoices --files invoices.properties --class Invoices %[5]s`, schedule, d.scripts, d.shared, d.due[0].Unix(), d.invoices))
 }
@@ -173,6 +179,21 @@ func (d *workingDay) waitUntil(t *testing.T, at time.Time, event string) {
 	<-time.After(time.Until(at))
 	d.stream.addClicks(t)
 	t.Logf("%s: %s", time.Now().Format(time.TimeOnly), event)
+}
+
+// updateLibraries replaces libc, zlib and the JVM's library on every host as dpkg does, by renaming new files over them.
+// The new jspawnhelper refuses the JVMs that are running, as that of another patch release of Java would.
+func (d *workingDay) updateLibraries(t *testing.T) {
+	for _, h := range d.hosts {
+		h.shell(t, "root", `cd "$(dirname "$(realpath /usr/bin/java)")/../lib"
+replace() {
+	[[ $(realpath $1) == /usr/lib/* ]] || { echo "$1 is outside the host's overlay of /usr/lib" >&2; exit 1; }
+	install ${2:-$1} $1.new
+	mv $1.new $1
+}
+for file in $(realpath /usr/lib/*-linux-gnu/lib{c.so.6,z.so.1}) server/libjvm.so; do replace $file; done
+replace jspawnhelper /bin/false`)
+	}
 }
 
 // signalMaster returns a script that signals the host's master, and waits for its exit.
@@ -314,7 +335,7 @@ func (d *workingDay) checkStreamKeptAnExecutor(t *testing.T) {
 
 // checkSchedules compares what the runs have logged with the due times, so a lost or a doubled run shows.
 func (d *workingDay) checkSchedules(t *testing.T) {
-	for _, name := range []string{"sales", "invoices"} {
+	for _, name := range []string{"sales", "report", "invoices"} {
 		var want strings.Builder
 		for i, at := range d.due {
 			due := at.Unix()
@@ -326,7 +347,7 @@ func (d *workingDay) checkSchedules(t *testing.T) {
 		e2e.StartLogged(t, name, nil, append(d.client.as(serviceAccount), "hearth", "wait", name)...).Succeed(t)
 		shown := d.client.shell(t, serviceAccount, "hearth schedule show "+name)
 		t.Log(shown)
-		// The log of the SQL file is a directory with a file for each line.
+		// The log of a SQL file is a directory of files.
 		logged := d.client.shell(t, "root", fmt.Sprintf("find %s/%s.log -type f ! -name '[._]*' | xargs cat | LC_ALL=C sort", d.shared, name))
 		if diff := cmp.Diff(want.String(), logged); diff != "" {
 			t.Errorf("the runs of %s (-want +got):\n%s", name, diff)

@@ -22,7 +22,7 @@ import (
 // fullDiskStep runs one section of the runbook and returns its output.
 func fullDiskStep(t *testing.T, c *e2e.Cluster, heading string, v e2e.Volume) string {
 	t.Helper()
-	script := e2e.RunbookStep(t, "full-disk", heading)
+	script := e2e.RunbookStep(t, "diagnose", heading)
 	env := c.Env(c.MasterList, "DIR="+v.Dir, "PATH="+filepath.Dir(e2e.Binary)+":"+os.Getenv("PATH"))
 	return e2e.StartBinary(t, "bash", env, "", "-euc", script).Wait(t).WantCode(t, 0).Stdout
 }

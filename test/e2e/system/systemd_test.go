@@ -192,7 +192,7 @@ func TestSystemd_TaskOOMIsReported(t *testing.T) {
 	}
 }
 
-// Regression test: both units ran as one user, so a task could read the operator token.
+// If both units ran as one user, a task could read the operator token.
 func TestSystemd_TaskCannotReadMasterSecrets(t *testing.T) {
 	in := install(t)
 	master := strings.TrimSpace(asRoot(t, "systemctl show --value -p MainPID hearth-master"))
@@ -311,7 +311,7 @@ func TestSystemd_WorkerRestartsAfterCrash(t *testing.T) {
 	}
 }
 
-// Follows docs/operators/install.md for one host, and then uninstall.md. The VM has no network, Java or Spark.
+// Follows docs/operators/install.md for one host, and then uninstalls. The VM has no network, Java or Spark.
 func TestSystemd_InstallGuide(t *testing.T) {
 	useMachine(t)
 	home := t.TempDir()
@@ -340,7 +340,8 @@ func TestSystemd_InstallGuide(t *testing.T) {
 	before := asRoot(t, daemons)
 	t.Cleanup(func() { os.Remove("/usr/local/bin/uv") })
 	asRoot(t, "ln -s /bin/true /usr/local/bin/uv")
-	step("Renew the certificates")
+	renew := e2e.DocBlocks(t, "certificates.md", "## Renew the certificates", "sh")[0]
+	guide.Run(t, slices.Concat([]string{"env", "--chdir", home}, in.env), "PATH=$PATH:~/usr/bin", renew)
 	if out := step("2. Install each host"); !strings.Contains(out, "master-tls, worker-tls, worker.hcl") {
 		t.Error("want new certificates, and settings for uv")
 	}
@@ -348,7 +349,6 @@ func TestSystemd_InstallGuide(t *testing.T) {
 		t.Errorf("got daemons %q, want %q and a live executor", after, before)
 	}
 
-	guide = e2e.NewGuide("uninstall.md")
 	step("Uninstall from a host")
 	executor.AwaitEnd(t, e2e.GoneWithin)
 	e2e.Eventually(t, emulatedWithin, "nothing of Hearth is left", func() string { return asRoot(t, leftoversScript) })

@@ -184,11 +184,7 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
 	b.Open(t, site+"/", ".login")
 	b.LogIn(t, e2e.ReadToken(t, ann), ".own")
-	shows := func(selector, text string) {
-		t.Helper()
-		b.Until(t, selector+" shows "+text, fmt.Sprintf(`!!document.querySelector(%q)?.textContent.includes(%q)`, selector, text))
-	}
-	shows(".own", "no jobs yet")
+	shows(t, b, ".own", "no jobs yet")
 	shots(t, b, "first-new")
 
 	c.As(t, ann, "submit", "--deploy-mode", "cluster", "--name", "stream", "--supervise", "--memory", "64m",
@@ -198,9 +194,9 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 		c.As(t, ann, "submit", "--detach", "--name", fmt.Sprint("etl-", i), "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
 	}
 	c.As(t, ann, "submit", "--detach", "--name", "huge", "--memory", "1t", "--", "true").WantCode(t, 0)
-	shows(".own", "largest worker")
+	shows(t, b, ".own", "largest worker")
 	c.Run(t, "settings", "set", "user.ann.max_cores=32").WantCode(t, 0)
-	shows(".own .attention", "no such topic")
+	shows(t, b, ".own .attention", "no such topic")
 	shots(t, b, "first-user")
 	b.Do(t, chromedp.EmulateViewport(390, 844))
 	if height := browser.Eval[int](t, b, "document.documentElement.scrollHeight"); height > 3000 {
@@ -210,7 +206,7 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 
 	b.Press(t, "/logout", ".login")
 	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), `[data-live="attention"] li`)
-	shows(`[data-live="attention"]`, "stream (user ann): it keeps crashing")
+	shows(t, b, `[data-live="attention"]`, "stream (user ann): it keeps crashing")
 	shots(t, b, "first-operator")
 	for _, path := range []string{"/workers", "/workers/" + c.Workers[0].ID, "/queues"} {
 		b.Open(t, site+path, "table.rows")
@@ -223,7 +219,7 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	for _, w := range c.Workers {
 		c.Run(t, "worker", "drain", w.ID).WantCode(t, 0)
 	}
-	shows(`[data-live="banner"]`, "no worker is in service")
+	shows(t, b, `[data-live="banner"]`, "no worker is in service")
 	shots(t, b, "first-error")
 	b.Open(t, site+"/", ".tiles")
 	shots(t, b, "first-drained")

@@ -310,7 +310,7 @@ func TestWeb_LogsThroughAnyMaster(t *testing.T) {
 	})
 }
 
-// Regression test: a worker served executor logs to any certificate holder, without a token.
+// A certificate without a token must not get executor logs from a worker.
 func TestWeb_WorkerDoesNotBypassTokens(t *testing.T) {
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})

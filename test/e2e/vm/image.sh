@@ -8,7 +8,9 @@ trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
 "$(dirname "$0")/debian.sh" "$root" --variant=essential --architectures=amd64 \
-	--include=systemd-sysv,udev,dbus,passwd,procps,python3-minimal,linux-image-cloud-amd64
+	--include=systemd-sysv,udev,dbus,passwd,procps,python3-minimal,needrestart,nfs-kernel-server,linux-image-cloud-amd64
+# Only the test that needs NFS starts it.
+rm -f "$root"/etc/systemd/system/*.wants/{nfs-,rpcbind}*
 
 # Run the script on the second disk, write its output to the second serial port, and power off.
 cat >"$root/etc/systemd/system/payload.service" <<'UNIT'

@@ -44,6 +44,36 @@ func TestCommand_PrefersTheWorkersOwnPython(t *testing.T) {
 	}
 }
 
+func TestCommand_EnvironmentKeepsItsMinorRelease(t *testing.T) {
+	const (
+		fakeUV  = `mkdir -p venv/bin venv/lib/python3.11; ln -s "$5" venv/bin/python`
+		install = `release() { mkdir -p $1; printf '#!/bin/sh\necho %s' $2 >$1/python${2%.*}; chmod +x $1/python${2%.*}; ln -s python${2%.*} $1/python3; }
+release a 3.11.1; release b 3.11.2; release c 3.12.0; `
+	)
+	for name, tc := range map[string]struct{ before, update, want string }{
+		"minor, in one directory":  {"mv a bin", "mv c/* bin", "3.11.1"},
+		"minor, by an alternative": {"mkdir bin; ln -s ../a/python3 bin", "ln -sf ../c/python3 bin", "3.11.1"},
+		"minor, old one removed":   {"ln -s a bin", "ln -sfn c bin; rm -r a", ""}, // Cache.use discards it
+		"patch, old one removed":   {"ln -s a bin", "ln -sfn b bin; rm -r a", "3.11.2"},
+	} {
+		dir := t.TempDir()
+		run := func(argv ...string) string {
+			cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+			cmd.Dir = dir
+			out, err := cmd.CombinedOutput()
+			if err != nil {
+				t.Fatalf("%s: %v: %s", name, err, out)
+			}
+			return strings.TrimSpace(string(out))
+		}
+		run("sh", "-ec", install+tc.before+`; printf '#!/bin/sh\n%s' "$0" >uv; chmod +x uv; echo $PWD/bin/python3 >python.txt`, fakeUV)
+		run("sh", "-ec", createVenv, dir+"/uv", anyVersion)
+		if got := run("sh", "-ec", tc.update+"; [ ! -e venv/bin/python ] || venv/bin/python"); got != tc.want {
+			t.Errorf("%s: the environment runs Python %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
 func TestLockFailure_NamesTheLockAndTheRemedy(t *testing.T) {
 	const (
 		commit  = "23d74ebae73f67bb3934d26269156b27baa5fdc2"

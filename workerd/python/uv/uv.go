@@ -33,8 +33,17 @@ own=$(command -v "$(cat python.txt)") &&
 	[\<\>=~!]*) ! (` + ownIsInRange + `) || version=$own;;
 	esac
 "$uv" venv -q --no-project --python "$version" venv
+` + pinInterpreter + `
 export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 `
+	// uv links an environment to a name such as /usr/bin/python3. If that later leads to another minor release, the
+	// environment still starts, but without its packages. So the script links it to python3.11, for example, which
+	// follows only patch releases. Cache.use discards an environment whose interpreter is gone.
+	pinInterpreter = `if link=$(readlink venv/bin/python); then
+	exact=${link%/*}/$(ls venv/lib)
+	[ "$exact" -ef "$link" ] || exact=$(readlink -f venv/bin/python)
+	ln -sf "$exact" venv/bin/python
+fi`
 	// uv compares the versions: it finds the active environment first, if that is in the range.
 	ownIsInRange = `export VIRTUAL_ENV="$PWD/probe"; "$uv" venv -q --no-project --python "$own" probe &&
 		[ "$("$uv" python find --no-project "$version" 2>/dev/null)" -ef probe/bin/python ]`

@@ -96,6 +96,7 @@ type Group struct {
 	usage          Usage
 	killedAt       time.Time
 	removed        bool // its cgroup may now belong to another Group
+	signalled      bool // Kill was called; see reusable
 	sawPIDShortage bool // the host was short of process IDs at some time
 	reading        reading
 
@@ -157,8 +158,8 @@ func (g *Group) create(n node) error {
 		if err := mkdir(dir, 0o755); err != nil {
 			return err
 		}
-		open := func() (*os.File, error) { return dir.Open("tasks", os.O_WRONLY) }
-		if g.v2 {
+		open := func() (*os.File, error) { return dir.Open(g.byVersion("tasks", cgroupProcs), os.O_WRONLY) }
+		if len(g.tree.returnFiles) == 0 { // the shim clones into the cgroup
 			open = func() (*os.File, error) { return os.Open(string(dir)) }
 		}
 		f, err := open()
@@ -189,7 +190,7 @@ func (g *Group) destroy() {
 // Files returns the descriptors with which a shim starts a process in the Group; see shim.Command.Files.
 // They are valid until Remove.
 func (g *Group) Files() (fds []int) {
-	for _, f := range slices.Concat(g.files, g.tree.ownTasksFiles) {
+	for _, f := range slices.Concat(g.files, g.tree.returnFiles) {
 		fds = append(fds, int(f.Fd()))
 	}
 	return fds
@@ -232,8 +233,19 @@ func (n node) pids() []int {
 	return slices.DeleteFunc(pids, func(pid int) bool { return pid == 0 }) // in another PID namespace
 }
 
-// Kill sends SIGKILL to all processes in the cgroup. With v1 or before Linux 5.14, a concurrent fork can escape it.
-func (n node) Kill() {
+// Kill sends SIGKILL to all processes of the Group, unless it has been removed. With v1 or before Linux 5.14, a
+// concurrent fork can escape it.
+func (g *Group) Kill() {
+	g.mu.Lock()
+	g.signalled = true
+	removed := g.removed
+	g.mu.Unlock()
+	if !removed {
+		g.kill()
+	}
+}
+
+func (n node) kill() {
 	if n.v2 && n.uniqueDirs()[0].Write("cgroup.kill", "1") == nil {
 		return
 	}
@@ -402,8 +414,11 @@ func (g *Group) Remove(succeeded bool) Usage {
 
 // reusable reports whether a later Group can take over the cgroup. Its peak memory and event counters cannot be
 // reset, so they must be negligible. It records that peak, which saves a call of observe. The caller holds mu.
+//
+// A cgroup is never reused after Kill. Kernels with commit b69bb476dee9 (Linux 6.14, and backports) but without
+// 8e3599202166 kill every process that is cloned into a cgroup whose cgroup.kill has ever been written.
 func (g *Group) reusable() bool {
-	if g.usage.KilledByWatch || !g.Has(Memory) || !g.Has(PIDs) {
+	if g.signalled || g.usage.KilledByWatch || !g.Has(Memory) || !g.Has(PIDs) {
 		return false
 	}
 	peak, known := g.dirs[Memory].Int(g.peakFile())

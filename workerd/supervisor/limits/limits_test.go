@@ -252,6 +252,52 @@ func TestCreate_ReusesOnlyCleanCgroups(t *testing.T) {
 	}
 }
 
+// A job that leaves a daemon behind succeeds, and its cgroup is killed.
+func TestCreate_NeverReusesAKilledCgroup(t *testing.T) {
+	base := cgroup.Dir(t.TempDir())
+	tree := newTree(node{true, map[string]cgroup.Dir{Memory: base, PIDs: base}}, "worker")
+	defer tree.Close()
+	first, second := tree.dirs[Memory].Child("x-1"), tree.dirs[Memory].Child("x-2")
+	fakeCgroup(t, string(first), "pids.max", "memory.peak", "cgroup.kill")
+	fakeCgroup(t, string(second), "pids.max")
+	old, err := tree.Create("a", Spec{})
+	if err := errors.Join(err, first.Write("memory.peak", "1")); err != nil {
+		t.Fatal(err)
+	}
+	old.Kill()
+	old.Remove(true)
+	g, err := tree.Create("b", Spec{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Remove(false)
+	diff(t, "the next Group's cgroup", g.dirs[Memory], second)
+}
+
+// The kernel refuses to clone into a fake cgroup, as it refuses any cgroup without clone3.
+func TestChooseEntry_FallsBackToCgroupProcs(t *testing.T) {
+	base := cgroup.Dir(t.TempDir())
+	tree := newTree(node{true, map[string]cgroup.Dir{Memory: base}}, "worker")
+	defer tree.Close()
+	own, home := tree.dirs[Memory].Child("x-1"), base.Child(SupervisorCgroup)
+	fakeCgroup(t, string(own), cgroupProcs)
+	fakeCgroup(t, string(home), cgroupProcs)
+	if err := tree.chooseEntry(); err != nil {
+		t.Fatal(err)
+	}
+	g, err := tree.Create("a", Spec{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Remove(false)
+	var got []string
+	for _, fd := range g.Files() {
+		path, _ := os.Readlink(fmt.Sprint("/proc/self/fd/", fd)) // an error shows in the comparison
+		got = append(got, path)
+	}
+	diff(t, "the shim's files", got, []string{string(own.Child(cgroupProcs)), string(home.Child(cgroupProcs))})
+}
+
 func TestHostMemory_IncludesSwapAndARC(t *testing.T) {
 	dir := cgroup.Dir(t.TempDir())
 	fakeCgroup(t, string(dir), "meminfo", "memory.swap.current", "memory.stat")

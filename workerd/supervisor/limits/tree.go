@@ -81,10 +81,12 @@ func (n node) setWeight(cores int) error {
 // Tree is the parent cgroup of one worker's Groups. It is safe for concurrent use.
 type Tree struct {
 	node
-	ownTasksFiles []*os.File    // the v1 tasks files of this process's cgroups
-	ownOOMScore   int64         // this process's oom_score_adj
-	created       chan struct{} // wakes Watch when a Group is created
-	accounting    *Tree         // nil unless cpuacct is a hierarchy of its own; see Group.CountCPU
+	// returnFiles take a shim back to this process's cgroups after it has entered a Group to fork there. There are
+	// none if it can clone directly into a Group, which only v2 allows.
+	returnFiles []*os.File
+	ownOOMScore int64         // this process's oom_score_adj
+	created     chan struct{} // wakes Watch when a Group is created
+	accounting  *Tree         // nil unless cpuacct is a hierarchy of its own; see Group.CountCPU
 
 	mu     sync.Mutex
 	locks  map[cgroup.Dir]*os.File
@@ -110,7 +112,11 @@ func Open(id string) (*Tree, error) {
 		return nil, missing
 	}
 	t := newTree(base, id)
-	if err := t.prepare(); err != nil {
+	err := t.prepare()
+	if err == nil && t.v2 {
+		err = t.chooseEntry()
+	}
+	if err != nil {
 		t.Close()
 		return nil, err
 	}
@@ -133,7 +139,7 @@ func (t *Tree) prepare() error {
 			return err
 		}
 	}
-	t.Kill()
+	t.kill()
 	t.remove()
 	for _, dir := range t.uniqueDirs() {
 		for _, left := range children(dir, "x-") { // their processes cannot be killed, so avoid their names
@@ -157,7 +163,7 @@ func (t *Tree) prepareBase(base cgroup.Dir) error {
 		return vacate(base, pids)
 	}
 	tasks, err := base.Open("tasks", os.O_WRONLY)
-	t.ownTasksFiles = append(t.ownTasksFiles, tasks)
+	t.returnFiles = append(t.returnFiles, tasks)
 	return err
 }
 
@@ -280,7 +286,7 @@ func (t *Tree) Close() {
 	if t.accounting != nil {
 		t.accounting.Close()
 	}
-	for _, f := range slices.AppendSeq(t.ownTasksFiles, maps.Values(t.locks)) {
+	for _, f := range slices.AppendSeq(t.returnFiles, maps.Values(t.locks)) {
 		_ = f.Close()
 	}
 }

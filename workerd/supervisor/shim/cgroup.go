@@ -11,7 +11,7 @@ import (
 // call leave after the fork, also after an error.
 //
 // cgroup v1 cannot fork into a cgroup, so the thread itself moves. Unlike moving a process, that does not wait
-// for an RCU grace period, which takes milliseconds.
+// for an RCU grace period, which takes milliseconds. With v2 but without clone3, the whole shim has to move.
 func enterCgroup(fds []int, sys *syscall.SysProcAttr) (leave func(), err error) {
 	if len(fds) == 1 { // the directory of a v2 cgroup
 		sys.UseCgroupFD, sys.CgroupFD = true, fds[0]
@@ -24,7 +24,8 @@ func enterCgroup(fds []int, sys *syscall.SysProcAttr) (leave func(), err error) 
 	return func() { _ = moveThread(back) }, moveThread(into)
 }
 
-// moveThread moves the calling thread, for which "0" stands, into the cgroups of the given v1 tasks files.
+// moveThread moves the calling thread, for which "0" stands, into the cgroups of the given v1 tasks files. With
+// the cgroup.procs file of v2, all threads of its process move.
 func moveThread(tasksFiles []int) error {
 	for _, fd := range tasksFiles {
 		if _, err := syscall.Write(fd, []byte("0")); err != nil {

@@ -26,6 +26,7 @@ var errMalformed = errors.New("malformed message")
 // Command describes the process to start. Its strings must not contain NUL.
 //
 // In Files, a v2 cgroup is its directory. A v1 cgroup is its tasks file in each hierarchy, followed by the shim's own.
+// If clone3 is unusable, a v2 cgroup is likewise its cgroup.procs, followed by the shim's own.
 type Command struct {
 	Dir       string
 	Argv, Env []string

@@ -18,6 +18,8 @@ import (
 const (
 	// Name is the argv[0] that makes a binary run as a shim.
 	Name = "hearth-shim"
+	// ProbeArg is the only argument with which a binary exits immediately, to show that a process can be started.
+	ProbeArg = "hearth-probe"
 	// socketFD is the shim's connection to the supervisor.
 	socketFD = 3
 	// pPID is P_PID of waitid(2).
@@ -29,6 +31,9 @@ const (
 // The shim runs during package initialization, because initializing the rest of the binary would
 // multiply its start time and memory. This also keeps it on the main thread, as Pdeathsig requires.
 func init() { //nolint:gochecknoinits // see above
+	if len(os.Args) == 2 && os.Args[1] == ProbeArg {
+		syscall.Exit(0)
+	}
 	if len(os.Args) != 1 || os.Args[0] != Name {
 		return
 	}

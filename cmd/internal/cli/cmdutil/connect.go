@@ -16,10 +16,11 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/logline"
+	"github.com/hearthd/hearth/internal/silence"
 	"github.com/hearthd/hearth/model"
 )
 
-// DefaultTimeout is the default of --timeout.
+// DefaultTimeout is how long the cluster may be silent if --timeout is not passed.
 const DefaultTimeout = 30 * time.Second
 
 // ClusterFlags are the flags shared by all commands that connect to a cluster.
@@ -160,12 +161,24 @@ func switchAdvice(s Streams, conf config.ClientConfig) string {
 	return "; to use another cluster, run " + command
 }
 
-// RequestContext returns the command's context, limited by --timeout.
+// RequestContext returns the command's context with the limit of WithRequestLimit.
 func (f *ClusterFlags) RequestContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(cmd.Context(), f.Timeout)
+	return WithRequestLimit(cmd.Context(), cmd, f.Timeout)
 }
 
-// WaitContext is like RequestContext, but sets no deadline unless --timeout was passed.
+// WithRequestLimit returns a context for requests. If the user has passed --timeout, it expires after timeout.
+// Otherwise it expires only when the cluster has left a request without a result for that long, so a transfer, a
+// prompt or a slow pipe may take any time. A loop that polls the cluster therefore needs a limit of its own.
+func WithRequestLimit(
+	ctx context.Context, cmd *cobra.Command, timeout time.Duration,
+) (context.Context, context.CancelFunc) {
+	if cmd.Flags().Changed("timeout") {
+		return context.WithTimeout(ctx, timeout)
+	}
+	return silence.WithLimit(ctx, timeout)
+}
+
+// WaitContext is like RequestContext, but outlasts any silence unless --timeout was passed.
 func (f *ClusterFlags) WaitContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	if cmd.Flags().Changed("timeout") {
 		return f.RequestContext(cmd)

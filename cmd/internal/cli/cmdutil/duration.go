@@ -3,6 +3,7 @@ package cmdutil
 import (
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -78,6 +79,23 @@ func (t Time) Exact() string {
 		return string(t)
 	}
 	return at.UTC().Format(time.RFC3339)
+}
+
+// TimeText formats a timestamp for a sentence, as a table would.
+func TimeText(w io.Writer, at string) string {
+	if IsWide(w) {
+		return Time(at).Exact()
+	}
+	return Time(at).String()
+}
+
+// TimeAndAge formats a timestamp both exactly and as an age. It returns "" for an empty one.
+func TimeAndAge(rfc3339 string) string {
+	if rfc3339 == "" {
+		return ""
+	}
+	at := Time(rfc3339)
+	return fmt.Sprintf("%s (%s)", at.Exact(), at)
 }
 
 // largestUnit rounds d down. It changes to a larger unit only at two of them, because "1h" could be 119 minutes.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 )
@@ -64,6 +65,16 @@ func CommandUsage(cmd *cobra.Command, err error) error {
 	return Usagef("%w; see %s --help", err, path)
 }
 
+// Takes requires exactly count arguments. Unlike cobra's error, its error says what they are.
+func Takes(count int, what string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if len(args) != count {
+			return errors.New("takes " + what)
+		}
+		return nil
+	}
+}
+
 // ExitCode returns the exit code for a non-nil error.
 func ExitCode(err error) int {
 	var coded *ExitError
@@ -77,6 +88,8 @@ func ExitCode(err error) int {
 		return ExitKilled // interrupted
 	case api.CodeOf(err) == api.CodeUnknownJob:
 		return ExitUnknownJob
+	case client.OutOfTime(err):
+		return ExitTimeout
 	case errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrUnavailable):
 		return ExitNoLeader
 	case errors.Is(err, model.ErrRejected),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -32,8 +33,8 @@ func JobsTable(w io.Writer, jobs []api.JobView) error {
 		"USED CORES", "MEMORY", "USED MEMORY", "CORE SECONDS", "GIB SECONDS", "AGE", "SUBMITTED", "DUE", "ENDED",
 		"ELAPSED", "WAITED", "POSITION", "REASON").
 		WideOnly("QUEUE", "KIND", "EXIT", "EXECUTORS", "USED CORES", "MEMORY", "USED MEMORY", "CORE SECONDS",
-			"GIB SECONDS", "SUBMITTED", "DUE", "ENDED", "ELAPSED", "WAITED", "POSITION").
-		OmitEmpty("APPLICATION", "CORES").
+			"GIB SECONDS", "SUBMITTED", "ENDED", "ELAPSED", "WAITED", "POSITION").
+		OmitEmpty("APPLICATION", "CORES", "DUE").
 		Spare(spare...).
 		Abbreviate("NAME", "USER").
 		Shorten("APPLICATION", "REASON").
@@ -54,10 +55,19 @@ func JobsTable(w io.Writer, jobs []api.JobView) error {
 		}
 		t.Row(j.ID, j.Name, j.AppName, j.User, j.Queue, j.Kind, j.ShownState(), exitCode, executors,
 			cores, UsedCores(j.Used.Cores), memory, UsedSize(j.Used.MemoryMiB), coreSeconds, gibSeconds,
-			Age(j.SubmittedAt), Time(j.SubmittedAt), j.ScheduledTime, Time(j.EndedAt), elapsed,
+			Age(j.SubmittedAt), Time(j.SubmittedAt), dueTime(j, IsWide(w)), Time(j.EndedAt), elapsed,
 			waited, position, jobReason(j, IsWide(w)))
 	}
 	return t.Flush()
+}
+
+// dueTime returns the time for which a schedule has started a job, in the schedule's zone.
+func dueTime(j api.JobView, whole bool) string {
+	due, err := time.Parse(time.RFC3339, j.ScheduledTime)
+	if err != nil || whole {
+		return j.ScheduledTime
+	}
+	return due.Format("Jan 2 15:04")
 }
 
 // jobReason says why a job waits or has failed. With whole, it has the full text, also for a job that has finished.
@@ -95,3 +105,12 @@ func Age(rfc3339 string) string {
 
 // Seconds formats ms as seconds with one decimal, as in core-seconds.
 func Seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/1000) }
+
+// JoinIDs separates job IDs with commas.
+func JoinIDs(ids []model.JobID) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = string(id)
+	}
+	return strings.Join(texts, ", ")
+}

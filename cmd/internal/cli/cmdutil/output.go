@@ -164,3 +164,25 @@ func WarnIfStale(w io.Writer, st api.Staleness) {
 			st.Master)
 	}
 }
+
+// OrEmpty returns table if a listing has rows. Otherwise it returns a function that writes hint to stderr.
+func OrEmpty(s Streams, rows int, hint string, table func(io.Writer) error) func(io.Writer) error {
+	if rows > 0 {
+		return table
+	}
+	return func(io.Writer) error {
+		_, err := fmt.Fprintln(s.Err, "hearth: "+hint)
+		return err
+	}
+}
+
+// PrintLine writes one line to stdout.
+func PrintLine(s Streams, format string, args ...any) error {
+	_, err := fmt.Fprintf(s.Out, format+"\n", args...)
+	return err
+}
+
+// Warnf prints a warning on stderr.
+func Warnf(cmd *cobra.Command, format string, args ...any) {
+	cmd.PrintErrf("hearth: warning: "+format+"\n", args...)
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -20,7 +21,11 @@ func PrintError(cmd *cobra.Command, stderr io.Writer, err error) {
 		return
 	}
 	message := strings.TrimRight(ExplainRole(cmd, err).Error(), "\n")
-	responded := errors.Is(err, model.ErrOverloaded)
+	if ExitCode(err) == ExitTimeout && cmd.Flags().Changed("timeout") {
+		limit := "not done within --timeout " + model.FormatDuration(TimeoutOf(cmd))
+		message = strings.ReplaceAll(message, context.DeadlineExceeded.Error(), limit)
+	}
+	responded := errors.Is(err, model.ErrOverloaded) || client.Responded(err)
 	if !responded && errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
 		message += "\nno response from any master; check that they are running and reachable. " +
 			"To choose another cluster, run `hearth cluster use NAME`, or add --cluster or --masters"

@@ -184,6 +184,7 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		RaftPreset:        c.Raft.Preset,
 		SnapshotThreshold: uint64(c.Raft.SnapshotThreshold), SnapshotInterval: c.Raft.SnapshotInterval,
 		InitialPolicy: c.InitialPolicy, InitialTimeZone: c.InitialTimeZone,
+		InitialGCM: c.InitialSparkCipher == "gcm",
 
 		SingletonLease:           c.Scheduler.SingletonLease,
 		WorkerFailedTimeout:      c.Scheduler.WorkerFailedTimeout,

@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/cmd/internal/cli/login"
 	"github.com/hearthd/hearth/cmd/internal/demo"
 	"github.com/hearthd/hearth/cmd/internal/devweb"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
@@ -112,7 +112,7 @@ func runDev(ctx context.Context, s cmdutil.Streams, conf demo.Config, reset bool
 	conf.WebURL = web.URL()
 	return demoError(ctx, demo.RunDev(ctx, conf, reset, func(c *demo.Cluster, operatorTLS string) error {
 		file := loginOf(c, web.URL())
-		if err := operator.LogInToDev(ctx, s, operatorTLS, &file); err != nil {
+		if err := login.LogInToDev(ctx, s, operatorTLS, &file); err != nil {
 			return err
 		}
 		if err := web.Start(webTarget(s, c, operatorTLS, file.Token)); err != nil {

@@ -1,2 +1,2 @@
-// Package job implements the commands that submit, inspect and kill jobs.
+// Package job implements the commands that inspect or stop submitted jobs: job, why, wait, kill and usage.
 package job

@@ -14,6 +14,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
+	"github.com/hearthd/hearth/cmd/internal/cli/logs"
 	"github.com/hearthd/hearth/cmd/internal/download"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -54,7 +56,7 @@ JOB/N selects one attempt or executor. Links are never fetched. Hidden entries, 
 .git or .envrc, and files named HEAD are fetched only if a PATH names them, because
 Git or an editor could run commands from them. A warning lists what is left out.
 
-` + jobArgumentHelp,
+` + jobwatch.ArgumentHelp,
 		Example: "  hearth job download train.py\n  hearth job download --out . train.py data/models",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args[0], args[1:]) },
@@ -81,7 +83,7 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 			return cmdutil.Usagef("%w; --out sets the local directory", err)
 		}
 	}
-	arg, err := parseLogArgument(text)
+	arg, err := logs.ParseArgument(text)
 	if err != nil {
 		return err
 	}
@@ -92,16 +94,16 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 	defer func() { _ = c.Close() }()
 	ctx, cancel := f.cluster.WaitContext(cmd)
 	defer cancel()
-	target, err := arg.resolve(ctx, c, f.cluster.Timeout)
+	target, err := arg.Resolve(ctx, c, f.cluster.Timeout)
 	if err != nil {
-		return markUnreachable(err)
+		return jobwatch.MarkUnreachable(err)
 	}
-	noteChosenJob(s.Err, target.text, target.job)
-	if target.job.Kind == model.KindTasks {
+	jobwatch.NoteChosenJob(s.Err, target.Text, target.Job)
+	if target.Job.Kind == model.KindTasks {
 		return errors.New("the tasks of `hearth run` keep no files on workers; copy them back with its --return")
 	}
 	processes, defaultDir := downloadSources(target)
-	files, listErr := listFiles(ctx, c, s.Err, target.job, processes, paths)
+	files, listErr := listFiles(ctx, c, s.Err, target.Job, processes, paths)
 	if listErr != nil && len(files) == 0 {
 		return listErr
 	}
@@ -111,7 +113,7 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 	}
 	finished, unfinishedErr := download.Finished(files, paths)
 	if f.dryRun && unfinishedErr != nil { // a user who salvages files needs their names
-		warnf(cmd, "%s", safetext.Line(unfinishedErr.Error()))
+		cmdutil.Warnf(cmd, "%s", safetext.Line(unfinishedErr.Error()))
 		files = slices.DeleteFunc(files, download.File.IsMarker)
 	} else {
 		files, listErr = finished, errors.Join(listErr, unfinishedErr)
@@ -119,8 +121,8 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 	if listErr != nil && len(files) == 0 {
 		return listErr
 	}
-	if target.job.State == model.JobFailed || target.job.State == model.JobKilled {
-		cmd.PrintErrf("hearth: %s is %s, so it may not have finished its files\n", target.job.ID, target.job.State)
+	if target.Job.State == model.JobFailed || target.Job.State == model.JobKilled {
+		cmd.PrintErrf("hearth: %s is %s, so it may not have finished its files\n", target.Job.ID, target.Job.State)
 	}
 	v := DownloadView{Version: api.ViewVersion, Dir: f.dir, Files: []string{}}
 	if f.dir == "" {
@@ -133,7 +135,7 @@ func (f *downloadFlags) run(cmd *cobra.Command, s cmdutil.Streams, text string, 
 	}
 	switch {
 	case len(files) == 0:
-		_, _ = fmt.Fprintf(s.Err, "hearth: %s has no new or changed files to download\n", target.job.ID)
+		_, _ = fmt.Fprintf(s.Err, "hearth: %s has no new or changed files to download\n", target.Job.ID)
 	case f.dryRun:
 	case mib > float64(maxMiB):
 		return fmt.Errorf("the files have %s, which exceeds --max-size %s; raise it, or name the paths that you need",
@@ -183,16 +185,16 @@ func (f *downloadFlags) reportSaved(w io.Writer, saved download.Result, failed b
 }
 
 // downloadSources returns the processes whose files the user has asked for, and the default of --out.
-func downloadSources(target logTarget) (processes []model.ExecutorRef, dir string) {
-	job, asName := target.job, strings.NewReplacer("/", "-", ".", "-")
-	if target.chosen.only {
-		ref := model.ExecutorRef{Job: model.JobID(target.named.id), Executor: target.chosen.first}
+func downloadSources(target logs.Target) (processes []model.ExecutorRef, dir string) {
+	job, asName := target.Job, strings.NewReplacer("/", "-", ".", "-")
+	if target.Chosen.Only {
+		ref := model.ExecutorRef{Job: model.JobID(target.Named.ID), Executor: target.Chosen.First}
 		return []model.ExecutorRef{ref}, asName.Replace(ref.String())
 	}
-	processes = resultProcesses(job)
+	processes = jobwatch.ResultProcesses(job)
 	if job.Driver == nil && job.Kind == model.KindBatch {
 		// The masters keep only some of an array's executors, but IDs are assigned in order.
-		count, recorded := max(len(job.Executors)+evicted(job), job.Completed), map[model.ExecutorID]bool{}
+		count, recorded := max(len(job.Executors)+jobwatch.Evicted(job), job.Completed), map[model.ExecutorID]bool{}
 		for _, e := range job.Executors {
 			count, recorded[e.ID] = max(count, int(e.ID)+1), true
 		}
@@ -211,7 +213,8 @@ const maxListFailures = 10
 // listFiles returns the files of the processes that could list them, and the errors of the others. The executors of
 // a driver rarely have files and are often gone, so their errors are only a warning.
 func listFiles(
-	ctx context.Context, c logReader, notices io.Writer, job api.JobView, processes []model.ExecutorRef, paths []string,
+	ctx context.Context, c cmdutil.LogReader, notices io.Writer, job api.JobView,
+	processes []model.ExecutorRef, paths []string,
 ) (files []download.File, err error) {
 	var errs, warnings []error
 	for i, ref := range processes {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -35,22 +34,6 @@ To act on a job, use "hearth logs", "hearth why", "hearth wait", "hearth kill" o
 	}
 	cmd.AddCommand(newJobList(s), newJobShow(s), newJobDownload(s))
 	return cmd
-}
-
-// jobArgumentHelp describes the argument JOB in the help of the commands that take one.
-const jobArgumentHelp = `JOB is an ID, a unique prefix of one, or a name. A name means your latest job of
-that name.`
-
-// noteChosenJob says which job a name has selected. It prints nothing if text is an ID or a prefix of one.
-func noteChosenJob(w io.Writer, text string, job api.JobView) {
-	text = model.WithoutSubmissionKeys(text) // the key is a credential
-	ids := append([]model.JobID{job.ID}, job.Apps...)
-	isName := text == job.Name || text == job.AppName
-	hasPrefix := func(id model.JobID) bool { return strings.HasPrefix(string(id), text) }
-	if isName || !slices.ContainsFunc(ids, hasPrefix) {
-		_, _ = fmt.Fprintf(w, "hearth: %s is %s, submitted %s\n",
-			safetext.Line(text), job.ID, cmdutil.Time(job.SubmittedAt))
-	}
 }
 
 func newJobList(s cmdutil.Streams) *cobra.Command {
@@ -125,10 +108,10 @@ The settings history_retention and history_max_records limit the history.`,
 // shownStates returns every state that the table of jobs can show.
 func shownStates() []string {
 	var states []string
-	for _, state := range model.JobStates() {
+	for _, state := range api.JobFilterStates() {
 		states = append(states, string(state))
 	}
-	return append(states, api.StateCrashing)
+	return states
 }
 
 // listJobs returns at most req.PageSize jobs, unless that is 0. cut reports that it has left out others.
@@ -139,20 +122,15 @@ func listJobs(
 		states := strings.Join(shownStates(), ", ")
 		return list, false, cmdutil.Usagef("--state %q: must be one of %s", req.State, states)
 	}
-	limit := req.PageSize
-	switch string(req.State) {
-	case api.StateCrashing: // to the masters, such a job is waiting or running
-		list, err = c.Jobs(ctx, api.JobsRequest{User: req.User, Queue: req.Queue, Name: req.Name})
-		list.Jobs = slices.DeleteFunc(list.Jobs, func(job api.JobView) bool { return !job.Crashing })
-	case string(model.JobWaiting):
-		// The masters list jobs in submission order, so the next job to be scheduled can be on any page.
-		req.PageSize = 0
-		list, err = c.Jobs(ctx, req)
-		slices.SortStableFunc(list.Jobs, func(a, b api.JobView) int { return cmp.Compare(position(a), position(b)) })
-	default:
+	if req.State != model.JobWaiting {
 		list, err = c.Jobs(ctx, req)
 		return list, list.NextPageToken != "", err
 	}
+	// The masters list jobs in submission order, so the next job to be scheduled can be on any page.
+	limit := req.PageSize
+	req.PageSize = 0
+	list, err = c.Jobs(ctx, req)
+	slices.SortStableFunc(list.Jobs, func(a, b api.JobView) int { return cmp.Compare(position(a), position(b)) })
 	cut = limit > 0 && len(list.Jobs) > limit
 	if cut {
 		list.Jobs = list.Jobs[:limit]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -28,7 +29,7 @@ With --submission, the owner or an operator sees what was submitted instead: the
 command, environment, files, names of secrets, Spark properties and locked libraries.
 Values that look like passwords are masked.
 
-` + jobArgumentHelp,
+` + jobwatch.ArgumentHelp,
 		Example: "  hearth job show etl.py\n  hearth job show driver-20261130061500-0003 --submission",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -39,25 +40,26 @@ Values that look like passwords are masked.
 			return showJobURL(ctx, c, args[0])
 		}
 		if !*submission {
-			return showJob(ctx, c, args[0])
+			return Show(ctx, c, args[0])
 		}
 		job, err := c.Job(ctx, api.JobRequest{ID: args[0]})
 		if err != nil {
 			return nil, nil, err
 		}
-		noteChosenJob(s.Err, args[0], job)
-		return showSubmission(ctx, c, api.SubmissionRequest{Job: string(job.ID)})
+		jobwatch.NoteChosenJob(s.Err, args[0], job)
+		return ShowSubmission(ctx, c, api.SubmissionRequest{Job: string(job.ID)})
 	}
 	return cmdutil.ShowCommand(s, cmd, call)
 }
 
-func showJob(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
+// Show is `hearth job show` without flags. Its results are those of a cmdutil.CallFunc.
+func Show(ctx context.Context, c *cmdutil.Session, text string) (any, func(io.Writer) error, error) {
 	job, err := c.Job(ctx, api.JobRequest{ID: text})
-	restoreQuotes(ctx, c, job.ID, &job.Reason)
+	jobwatch.RestoreQuotes(ctx, c, job.ID, &job.Reason)
 	job.UIURL, job.HistoryURL = c.ResolvableLink(ctx, job.UIURL), c.ResolvableLink(ctx, job.HistoryURL)
 	return job, func(w io.Writer) error {
-		err := printJob(w, job, sparkProgress(ctx, c, progressOf(job)))
-		lines, _ := leftFiles(ctx, c, job, quickLeftFilesTimeout)
+		err := printJob(w, job, cmdutil.DriverProgress(ctx, c, jobwatch.ProgressOf(job).Executors))
+		lines, _ := jobwatch.LeftFiles(ctx, c, job, jobwatch.QuickLeftFilesTimeout)
 		for _, line := range lines {
 			field(w, "files", line)
 		}
@@ -76,7 +78,7 @@ func showJobURL(ctx context.Context, c *cmdutil.Session, text string) (any, func
 	if err != nil {
 		return nil, nil, err
 	}
-	url, err := jobURL(ctx, c, job.ID)
+	url, err := jobwatch.JobURL(ctx, c, job.ID)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -85,11 +87,6 @@ func showJobURL(ctx context.Context, c *cmdutil.Session, text string) (any, func
 		_, err := fmt.Fprintln(w, v.URL)
 		return err
 	}, nil
-}
-
-// jobURL returns the address of a job's page, or "" if no master serves the web UI.
-func jobURL(ctx context.Context, c *cmdutil.Session, id model.JobID) (string, error) {
-	return c.WebLink(ctx, "/jobs/"+string(id))
 }
 
 // field prints one line of a description, unless its value is empty.
@@ -103,17 +100,8 @@ func fieldf(w io.Writer, label, format string, args ...any) {
 	field(w, label, fmt.Sprintf(format, args...))
 }
 
-// formatTime formats a timestamp both exactly and as an age. It returns "" for an empty one.
-func formatTime(rfc3339 string) string {
-	if rfc3339 == "" {
-		return ""
-	}
-	at := cmdutil.Time(rfc3339)
-	return fmt.Sprintf("%s (%s)", at.Exact(), at)
-}
-
 // printJob prints the state of a job, then its processes, then what it uses and what it has asked for.
-// doing is the result of sparkProgress.
+// doing is the result of cmdutil.DriverProgress.
 func printJob(w io.Writer, v api.JobView, doing string) error {
 	name := v.Name
 	if v.AppName != "" {
@@ -129,7 +117,7 @@ func printJob(w io.Writer, v api.JobView, doing string) error {
 	if err := processTable(w, v, "EXECUTOR", v.Executors); err != nil {
 		return err
 	}
-	if n := evicted(v); n > 0 && !v.Evicted {
+	if n := jobwatch.Evicted(v); n > 0 && !v.Evicted {
 		_, _ = fmt.Fprintf(w, "%d more executors are no longer listed\n", n)
 	}
 	_, _ = fmt.Fprintln(w)
@@ -203,18 +191,18 @@ func printOrigin(w io.Writer, v api.JobView) {
 	}
 	field(w, "started by", string(v.Parent))
 	if v.Scheduled {
-		fieldf(w, "schedule", "see hearth schedule show %s", scheduleArguments(v))
+		fieldf(w, "schedule", "see hearth schedule show %s", cmdutil.ScheduleArguments(v))
 	}
 	field(w, "due", v.ScheduledTime)
 	if v.Replacing {
-		fieldf(w, "replaces", "%s; it starts once the old processes have exited", joinIDs(v.Replaces))
+		fieldf(w, "replaces", "%s; it starts once the old processes have exited", cmdutil.JoinIDs(v.Replaces))
 	} else {
-		field(w, "replaces", joinIDs(v.Replaces))
+		field(w, "replaces", cmdutil.JoinIDs(v.Replaces))
 	}
-	field(w, "submitted", formatTime(v.SubmittedAt))
+	field(w, "submitted", cmdutil.TimeAndAge(v.SubmittedAt))
 	if !v.Terminal || cmdutil.IsWide(w) {
-		field(w, "started", formatTime(v.StartedAt))
-		field(w, "ended", formatTime(v.EndedAt))
+		field(w, "started", cmdutil.TimeAndAge(v.StartedAt))
+		field(w, "ended", cmdutil.TimeAndAge(v.EndedAt))
 	}
 	if v.ElapsedMs > 0 {
 		field(w, "elapsed", cmdutil.SpanMs(v.ElapsedMs))
@@ -230,7 +218,7 @@ func printCounts(w io.Writer, v api.JobView) {
 	default:
 		fieldf(w, "executors", "%d running, %d wanted; %s", v.Running, v.Target, executorSize(v))
 	}
-	if evicted(v) > 0 || cmdutil.IsWide(w) {
+	if jobwatch.Evicted(v) > 0 || cmdutil.IsWide(w) {
 		field(w, "exits", api.DescribeExits(v.EndedExecutors))
 	}
 	if v.Supervise {
@@ -299,7 +287,7 @@ func printOptions(w io.Writer, v api.JobView) {
 	if v.MinExecutors > 1 {
 		fieldf(w, "gang", "minimum %d executors", v.MinExecutors)
 	}
-	for _, o := range processOptions(v.ProcessView) {
-		field(w, strings.ReplaceAll(o.flag, "-", " "), o.value)
+	for _, o := range ProcessOptions(v.ProcessView) {
+		field(w, strings.ReplaceAll(o.Flag, "-", " "), o.Value)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/clitest"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -74,21 +74,6 @@ const (
 
 var longText = strings.Repeat("a rather long text ", 20)
 
-// printedWithinWidth returns what write prints, and checks that it suits a terminal.
-func printedWithinWidth(t *testing.T, write func(io.Writer) error) string {
-	t.Helper()
-	var out strings.Builder
-	if err := write(&out); err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.SplitSeq(out.String(), "\n") {
-		if utf8.RuneCountInString(line) > cmdutil.Width || regexp.MustCompile(`\d\.\d{3}Z`).MatchString(line) {
-			t.Errorf("this line is too long, or has milliseconds: %s", line)
-		}
-	}
-	return out.String()
-}
-
 func TestJobShow_BeginsWithTheStateAndFitsTheWidth(t *testing.T) {
 	at := model.RFC3339(time.Now().Add(-3 * time.Hour).UnixMilli())
 	process := func(job model.JobID, id model.ExecutorID, state model.ExecutorState) api.ExecutorView {
@@ -107,7 +92,7 @@ func TestJobShow_BeginsWithTheStateAndFitsTheWidth(t *testing.T) {
 		Driver:      &api.DriverProcess{Command: strings.Fields(longText)},
 		Apps:        []model.JobID{longAppID}, Attempts: []api.ExecutorView{process(longDriverID, 1, model.ExecutorRunning)},
 	}
-	rest := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v, "") })
+	rest := clitest.PrintedWithinWidth(t, func(w io.Writer) error { return printJob(w, v, "") })
 	for _, want := range []string{
 		longDriverID + "  etl.py  CRASHING\nwaiting     for 3m20s: a rather", "waiting will not help", `spark ui    http://d1:4040\x1b[2J`, "(3h ago)",
 		"ATTEMPT", longAppID + "/100", "15.9/16", "12.5g/17.6g", "retries     2\n",
@@ -121,34 +106,16 @@ func TestJobShow_BeginsWithTheStateAndFitsTheWidth(t *testing.T) {
 }
 
 func TestTables_FitTheWidth(t *testing.T) {
-	at := model.RFC3339(time.Now().Add(100 * time.Minute).UnixMilli())
-	runs := []api.RunView{{ID: longDriverID, State: "FINISHED", DueAt: at, DueCount: 1440, StartedAt: at, ElapsedMs: 3_599_000, Reason: longText}}
 	// These names are IDs, so the tables cannot cut them.
-	const name, user, queue = "nightly-customer-aggregation-and-export-for-europe", "annabelle-featherstonehaugh", "customer-analytics-interactive"
-	schedule := api.ScheduleView{
-		Name: name, User: user, Cron: "0,30 2-20 * * 1-5", TimeZone: "America/Los_Angeles", Next: []string{at, at, at, at},
-		SubmittedAt: at, Problems: []string{longText}, Runs: runs,
-	}
-	printedWithinWidth(t, func(w io.Writer) error { return schedulesTable(w, []api.ScheduleView{schedule}) })
-	printedWithinWidth(t, func(w io.Writer) error { return scheduleTable(w, schedule) })
-
+	const user, queue = "annabelle-featherstonehaugh", "customer-analytics-interactive"
 	hours := api.UsageHours{Allocated: 1234567, Used: new(123456.0), UsedPercent: new(10.0)}
 	row := api.UsageRow{Day: "2026-11-30", User: user, Queue: queue, CoreHours: hours, GiBHours: hours}
 	usage := func(req api.UsageRequest) func(io.Writer) error {
 		return func(w io.Writer) error { return usageTable(w, req, api.UsageView{Rows: []api.UsageRow{row}}) }
 	}
-	printedWithinWidth(t, usage(api.UsageRequest{ByDay: true, ByQueue: true, ByUser: true}))
+	clitest.PrintedWithinWidth(t, usage(api.UsageRequest{ByDay: true, ByQueue: true, ByUser: true}))
 	row.Job = &api.UsageJob{ID: longDriverID, Name: longText, WasteCoreHours: new(12345.0), Wastes: api.ResourceMemory}
-	printedWithinWidth(t, usage(api.UsageRequest{ByJob: true}))
-}
-
-func TestNoteChosenJob_DoesNotPrintASubmissionKey(t *testing.T) {
-	job := api.JobView{ID: "driver-20261130061500-0003"}
-	var note strings.Builder
-	noteChosenJob(&note, model.SubmissionID(job.ID, "1234567890").Reveal(), job)
-	if note.Len() > 0 {
-		t.Errorf("got %q, want no note for an ID", &note)
-	}
+	clitest.PrintedWithinWidth(t, usage(api.UsageRequest{ByJob: true}))
 }
 
 func TestJobShow_SingleCommandHasNoCounts(t *testing.T) {
@@ -161,7 +128,7 @@ exit code   7
 run again   hearth rerun app-1
 
 `
-	if got := printedWithinWidth(t, func(w io.Writer) error { return printJob(w, v, "") }); got != want {
+	if got := clitest.PrintedWithinWidth(t, func(w io.Writer) error { return printJob(w, v, "") }); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

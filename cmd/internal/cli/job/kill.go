@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -79,6 +81,30 @@ kill them after a confirmation. The output names those that have ended meanwhile
 		return cmdutil.Done("%s", text)
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+// Kill is `hearth kill ID` without flags. It returns the text to print.
+func Kill(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, id string) (string, error) {
+	return (&killer{c: c, cmd: cmd}).killAll(ctx, []string{id})
+}
+
+// KillInterrupted kills a submission although ctx is canceled, and returns the command's error.
+func KillInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	target, err := findTarget(ctx, c, id)
+	if err == nil {
+		err = target.kill(ctx, "the submitting command was interrupted")
+	}
+	switch {
+	case err == nil && target.hasStopped(ctx, c):
+		err = fmt.Errorf("killed job %s", id)
+	case err == nil:
+		err = fmt.Errorf("stopping job %s%s", id, hintWait)
+	case !errors.Is(err, model.ErrEnded):
+		err = fmt.Errorf("job %s may still be active: %w; stop it with hearth kill %[1]s", id, err)
+	}
+	return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %w", err)}
 }
 
 // killer is one run of `hearth kill`. Its kill methods return the text to print.
@@ -307,32 +333,10 @@ func cutProcess(text string) (job, number string, found bool) {
 	return text[:i], text[i+1:], true
 }
 
-// findJobOrParent looks up the job of an argument, req.ID, that seems to name a process of the job parent. If the whole
-// text is the name of a job, such as "etl/2", that one wins. parent may be the whole text.
-func findJobOrParent(
-	ctx context.Context, c jobReader, req api.JobRequest, parent string,
-) (job api.JobView, wholeText bool, err error) {
-	wholeText = parent == req.ID
-	if _, notID := model.JobID(parent).Number(); notID != nil && !wholeText {
-		job, err = c.Job(ctx, req)
-		if !errors.Is(err, model.ErrNotFound) {
-			return job, true, err
-		}
-	}
-	req.ID = parent
-	job, err = c.Job(ctx, req)
-	return job, wholeText, err
-}
-
-// jobReader is the part of client.Client that looks up a job.
-type jobReader interface {
-	Job(ctx context.Context, req api.JobRequest) (api.JobView, error)
-}
-
 // findTarget resolves JOB or JOB/N.
 func findTarget(ctx context.Context, c *cmdutil.Session, text string) (*killTarget, error) {
 	id, number, single := cutProcess(text)
-	job, wholeText, err := findJobOrParent(ctx, c, api.JobRequest{ID: text, Unique: true, Brief: true}, id)
+	job, wholeText, err := jobwatch.FindJobOrParent(ctx, c, api.JobRequest{ID: text, Unique: true, Brief: true}, id)
 	if err != nil {
 		return nil, err
 	}
@@ -352,7 +356,7 @@ func jobTarget(c *cmdutil.Session, job *api.JobView) *killTarget {
 	}
 	if job.Scheduled {
 		target.note = fmt.Sprintf("schedule %s stays: to stop it, use `hearth schedule pause %s`",
-			safetext.Line(job.Name), scheduleArguments(*job))
+			safetext.Line(job.Name), cmdutil.ScheduleArguments(*job))
 	}
 	target.kill = func(ctx context.Context, why string) error { return c.KillJob(ctx, job.ID, why) }
 	return target
@@ -365,7 +369,7 @@ func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (*kill
 		return nil, cmdutil.Usagef("%w", err)
 	}
 	if job.Driver != nil {
-		ref.Job, err = namedApp(job, id)
+		ref.Job, err = jobwatch.NamedApp(job, id)
 		if err != nil {
 			return nil, err
 		}
@@ -373,7 +377,7 @@ func findExecutor(c *cmdutil.Session, job api.JobView, id, number string) (*kill
 			return nil, refuseAttempt(job, id, ref.Executor)
 		}
 	}
-	i := slices.IndexFunc(job.Executors, func(e api.ExecutorView) bool { return refOf(e) == ref })
+	i := slices.IndexFunc(job.Executors, func(e api.ExecutorView) bool { return jobwatch.RefOf(e) == ref })
 	if i < 0 {
 		return nil, fmt.Errorf("%w: executor %s/%s", model.ErrNotFound, id, number)
 	}
@@ -398,7 +402,7 @@ func refuseAttempt(job api.JobView, id string, n model.ExecutorID) error {
 	fix := fmt.Sprintf("to kill the job, use `hearth kill %s`", job.ID)
 	for _, e := range slices.Backward(job.Executors) {
 		if e.ID == n && !e.Terminal {
-			fix = fmt.Sprintf("to kill executor %d, use `hearth kill %s`; %s", n, refOf(e), fix)
+			fix = fmt.Sprintf("to kill executor %d, use `hearth kill %s`; %s", n, jobwatch.RefOf(e), fix)
 			break
 		}
 	}

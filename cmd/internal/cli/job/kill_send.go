@@ -23,7 +23,7 @@ type killOutcome struct {
 
 // request calls send with a timeout of its own. One timeout for all requests would stop a long list halfway.
 func (k *killer) request(send func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(k.cmd.Context(), cmdutil.TimeoutOf(k.cmd))
+	ctx, cancel := cmdutil.WithRequestLimit(k.cmd.Context(), k.cmd, cmdutil.TimeoutOf(k.cmd))
 	defer cancel()
 	return send(ctx)
 }

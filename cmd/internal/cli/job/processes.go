@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -26,7 +27,7 @@ func processTable(w io.Writer, job api.JobView, title string, list []api.Executo
 	for _, e := range list {
 		id, index, exitCode := fmt.Sprint(e.ID), "", ""
 		if job.Driver != nil && !model.IsDriver(e.Job) { // each application numbers its executors from 0
-			id = refOf(e).String()
+			id = jobwatch.RefOf(e).String()
 		}
 		if job.Batch != nil {
 			index = strconv.Itoa(e.JobIndex)
@@ -35,7 +36,7 @@ func processTable(w io.Writer, job api.JobView, title string, list []api.Executo
 			exitCode = strconv.Itoa(e.ExitCode)
 		}
 		cores, memory := usedBy(e)
-		t.Row(id, index, e.ShownState(), workerCell(w, e), usedOf(cores, strconv.Itoa(e.Cores)),
+		t.Row(id, index, e.ShownState(), jobwatch.WorkerCell(w, e), usedOf(cores, strconv.Itoa(e.Cores)),
 			usedOf(memory, cmdutil.Size(e.MemoryMiB)), cmdutil.UsedSize(e.Used.DiskMiB), unlessZero(e.PID),
 			cmdutil.Time(e.PlacedAt), cmdutil.Time(e.EndedAt), exitCode, unlessZero(e.Signal), e.Reason)
 	}
@@ -47,17 +48,6 @@ func unlessZero(n int) string {
 		return ""
 	}
 	return strconv.Itoa(n)
-}
-
-// workerCell names the worker of a process. With -o wide, it has the form "ID (NAME)".
-func workerCell(w io.Writer, e api.ExecutorView) string {
-	switch {
-	case e.WorkerName == "":
-		return string(e.Worker)
-	case cmdutil.IsWide(w):
-		return fmt.Sprintf("%s (%s)", e.Worker, e.WorkerName)
-	}
-	return e.WorkerName
 }
 
 // usedBy formats what a process uses now or, after its exit, its mean cores and peak memory. What was not measured is

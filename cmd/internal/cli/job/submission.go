@@ -16,14 +16,14 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// processOption is a field of api.ProcessView, under the name of the flag that sets it.
-type processOption struct{ flag, value string }
+// ProcessOption is a field of api.ProcessView, under the name of the flag that sets it.
+type ProcessOption struct{ Flag, Value string }
 
-// processOptions lists the options that say what happens when a job fails or is stopped, if they are set.
-func processOptions(v api.ProcessView) (options []processOption) {
+// ProcessOptions lists the options that say what happens when a job fails or is stopped, if they are set.
+func ProcessOptions(v api.ProcessView) (options []ProcessOption) {
 	add := func(set bool, flag, value string) {
 		if set {
-			options = append(options, processOption{flag, value})
+			options = append(options, ProcessOption{flag, value})
 		}
 	}
 	if v.Retries != nil {
@@ -55,8 +55,8 @@ func (l *submissionLines) addIf(set bool, name string, value any) {
 	}
 }
 
-// showSubmission implements the flag --submission.
-func showSubmission(
+// ShowSubmission implements the flag --submission.
+func ShowSubmission(
 	ctx context.Context, c *cmdutil.Session, req api.SubmissionRequest,
 ) (any, func(io.Writer) error, error) {
 	submitted, err := c.ReadSubmission(ctx, req)
@@ -74,7 +74,7 @@ func printSubmission(w io.Writer, v api.SubmissionView) error {
 	l.add("name", v.Name)
 	l.add("user", v.User)
 	l.add("queue", v.Queue)
-	l.add("command", quoteAll(v.Command))
+	l.add("command", run.QuoteAll(v.Command))
 	l.add("chdir", v.Dir)
 	l.add("env", v.Env...)
 	l.add("secret", assignments(v.Secrets)...)
@@ -84,8 +84,8 @@ func printSubmission(w io.Writer, v api.SubmissionView) error {
 	l.addResources(v)
 	l.addIf(v.Supervise, "supervise", true)
 	l.addIf(v.Replace, "replace", true)
-	for _, o := range processOptions(v.ProcessView) {
-		l.add(o.flag, o.value)
+	for _, o := range ProcessOptions(v.ProcessView) {
+		l.add(o.Flag, o.Value)
 	}
 	l.add("due", v.ScheduledTime)
 	l.add("conf", assignments(v.SparkProperties)...)
@@ -124,14 +124,6 @@ func submitCommand(v api.SubmissionView) string {
 		return "hearth submit --service"
 	}
 	return "hearth submit"
-}
-
-func quoteAll(argv []string) string {
-	words := make([]string, len(argv))
-	for i, arg := range argv {
-		words[i] = run.Quote(arg)
-	}
-	return strings.Join(words, " ")
 }
 
 // assignments returns a sorted NAME=VALUE for each entry.

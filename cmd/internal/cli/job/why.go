@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -20,27 +22,33 @@ import (
 func NewWhy(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "why JOB",
-		Short: "Explain why a job is waiting or has failed",
+		Short: "Explain why a job is waiting, has failed or was slow",
 		Long: `Explain why a job is waiting, or why it has failed, and what to change. It says
 plainly if the job can never start. Use it when Spark logs "Initial job has not
-accepted any resources".
+accepted any resources". For a Spark job in cluster mode that has ended, it also
+names what made it slow, such as skew or many small files.
 
-` + jobArgumentHelp + ` For the name of a schedule, it also explains the next run.
+` + jobwatch.ArgumentHelp + ` For the name of a schedule, it also explains the next run.
 
 For scripts, -o json gives each reason a code and its numbers as separate fields.
-docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
+docs/reference/scheduling.md and docs/users/troubleshooting.md list the codes.`,
 		Example: "  hearth why etl.py\n  hearth why driver-20261130061500-0003 -o json",
 		Args:    cobra.ExactArgs(1),
 	}
+	user := cmdutil.BindUser(cmd, "explain the schedule of this user that has the name JOB")
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		v, err := explain(ctx, c, args[0])
+		v, err := explain(ctx, c, args[0], user.String())
 		if err == nil && v.ID != "" {
 			texts := []*string{&v.Text}
 			for i := range v.Reasons {
 				texts = append(texts, &v.Reasons[i].Text)
 			}
-			restoreQuotes(ctx, c, model.JobID(v.ID), texts...)
-			v.Reasons = append(v.Reasons, explainLeftFiles(ctx, c, v)...)
+			jobwatch.RestoreQuotes(ctx, c, model.JobID(v.ID), texts...)
+			job, _ := c.Job(ctx, api.JobRequest{ID: v.ID}) // the other reasons are useful without it
+			v.Reasons = append(v.Reasons, compareWithRecentRuns(ctx, c, job)...)
+			v.Reasons = explainSlowStages(ctx, c, job, v.Reasons)
+			v.Reasons = append(v.Reasons, explainLeftFiles(ctx, c, job)...)
+			v.Reasons = slices.Insert(v.Reasons, 0, explainFailedPart(ctx, c, v)...)
 		}
 		return v, func(w io.Writer) error { return printWhy(w, v) }, err
 	}
@@ -48,14 +56,17 @@ docs/reference/scheduling.md and docs/users/failures.md list the codes.`,
 }
 
 // explain resolves the argument of `hearth why`. For the name of a schedule, it also explains the next run.
-func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, error) {
+func explain(ctx context.Context, c *cmdutil.Session, text, user string) (api.Why, error) {
+	if user != "" {
+		return explainSchedule(ctx, c, api.ScheduleRef{User: user, Name: text})
+	}
 	id, _, _ := cutProcess(text)
 	if _, err := model.JobID(id).Number(); err == nil {
 		return c.Why(ctx, id)
 	}
-	job, _, err := findJobOrParent(ctx, c, api.JobRequest{ID: text}, id)
+	job, _, err := jobwatch.FindJobOrParent(ctx, c, api.JobRequest{ID: text}, id)
 	if errors.Is(err, model.ErrNotFound) {
-		if schedule, scheduleErr := explainSchedule(ctx, c, text); scheduleErr == nil {
+		if schedule, scheduleErr := explainSchedule(ctx, c, api.ScheduleRef{Name: text}); scheduleErr == nil {
 			return schedule, nil
 		}
 	}
@@ -64,19 +75,39 @@ func explain(ctx context.Context, c *cmdutil.Session, text string) (api.Why, err
 	}
 	v, err := c.Why(ctx, string(job.ID))
 	if err == nil && job.Scheduled && job.Name == text {
-		schedule, _ := explainSchedule(ctx, c, text) // without a leader, the job's reasons still say so
+		// Without a leader, the job's reasons still say so.
+		schedule, _ := explainSchedule(ctx, c, api.ScheduleRef{User: job.User, Name: text})
 		v.Reasons = append(v.Reasons, schedule.Reasons...)
 	}
 	return v, err
 }
 
-// explainLeftFiles names the files that a terminated job has left. The masters do not know them.
-func explainLeftFiles(ctx context.Context, c *cmdutil.Session, v api.Why) (reasons []api.WhyReason) {
-	if !model.JobState(v.State).Terminal() {
+// whyPartFailed is the code of the reason that explainFailedPart returns.
+const whyPartFailed api.WhyCode = "PART_FAILED"
+
+// explainFailedPart reports a failure inside a driver that still runs. The masters do not know it.
+func explainFailedPart(ctx context.Context, c *cmdutil.Session, v api.Why) []api.WhyReason {
+	if model.JobState(v.State) != model.JobRunning || v.DeployMode != api.DeployCluster {
 		return nil
 	}
-	job, _ := c.Job(ctx, api.JobRequest{ID: v.ID}) // the other reasons are useful without it
-	lines, _ := leftFiles(ctx, c, job, quickLeftFilesTimeout)
+	failure := cmdutil.FailedPart(ctx, c, model.JobID(v.ID))
+	if failure == "" {
+		return nil
+	}
+	text := fmt.Sprintf("its driver still runs, but %s The error is in `hearth logs %s`. "+
+		"Hearth leaves the job running; to end it, run `hearth kill %[2]s`", strings.TrimRight(failure, ".")+".", v.ID)
+	return []api.WhyReason{{Code: whyPartFailed, Text: text}}
+}
+
+// whyFilesLeft is the code of the reasons that `hearth why` takes from jobwatch.LeftFiles.
+const whyFilesLeft api.WhyCode = "FILES_LEFT"
+
+// explainLeftFiles names the files that a terminated job has left. The masters do not know them.
+func explainLeftFiles(ctx context.Context, c *cmdutil.Session, job api.JobView) (reasons []api.WhyReason) {
+	if !job.Terminal {
+		return nil
+	}
+	lines, _ := jobwatch.LeftFiles(ctx, c, job, jobwatch.QuickLeftFilesTimeout)
 	for _, line := range lines {
 		reasons = append(reasons, api.WhyReason{Code: whyFilesLeft, Text: line})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/clitest"
 )
 
 func TestWhy_AnswersInSentences(t *testing.T) {
@@ -33,7 +34,7 @@ func TestWhy_AnswersInSentences(t *testing.T) {
 		"Job j (etl) has FINISHED.": {State: "FINISHED", Text: "FINISHED: terminated"},
 	} {
 		why.ID, why.Name, why.DeployMode = "j", "etl", api.DeployClient
-		if diff := cmp.Diff(want+"\n", printedWithinWidth(t, func(w io.Writer) error { return printWhy(w, why) })); diff != "" {
+		if diff := cmp.Diff(want+"\n", clitest.PrintedWithinWidth(t, func(w io.Writer) error { return printWhy(w, why) })); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	}
@@ -47,14 +48,15 @@ func TestWhy_EveryCodeIsDocumented(t *testing.T) {
 		}
 		return string(data)
 	}
-	docs := read("docs/reference/scheduling.md") + read("docs/users/failures.md")
-	codes := regexp.MustCompile(`WhyCode = "(\w+)"`).FindAllStringSubmatch(read("api/why.go")+read("cmd/internal/cli/job/schedule_why.go"), -1)
+	docs := read("docs/reference/scheduling.md") + read("docs/users/troubleshooting.md")
+	codes := regexp.MustCompile(`WhyCode = "(\w+)"`).FindAllStringSubmatch(read("api/why.go")+read("api/slowrun/causes.go")+
+		read("cmd/internal/cli/job/schedule_why.go")+read("cmd/internal/cli/job/why_slow.go"), -1)
 	if len(codes) < 30 {
 		t.Errorf("only %d codes were found", len(codes))
 	}
 	for _, code := range codes {
 		if !strings.Contains(docs, "\n| `"+code[1]+"` |") {
-			t.Errorf("no table in docs/reference/scheduling.md or docs/users/failures.md has a row for %s", code[1])
+			t.Errorf("no table in docs/reference/scheduling.md or docs/users/troubleshooting.md has a row for %s", code[1])
 		}
 	}
 }

@@ -94,7 +94,7 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 		v := AuditView{Version: api.ViewVersion, Lines: auditViews(resp.Lines)}
 		const hint = "no events match; without --user, --job and --since, it lists all"
 		table := func(w io.Writer) error { return auditTable(w, v.Lines, false) }
-		return f.out.Print(s.Out, v, orEmpty(s, len(v.Lines), hint, table))
+		return f.out.Print(s.Out, v, cmdutil.OrEmpty(s, len(v.Lines), hint, table))
 	}
 	return f.followFrom(cmd, s, c, req, resp)
 }
@@ -207,7 +207,7 @@ func auditTable(w io.Writer, lines []api.AuditView, live bool) error {
 		t.OmitEmpty("REASON")
 	}
 	for _, l := range lines {
-		at, outcome := timeText(w, l.At), l.Outcome
+		at, outcome := cmdutil.TimeText(w, l.At), l.Outcome
 		if live {
 			at = cmdutil.Time(l.At).Exact()
 		}

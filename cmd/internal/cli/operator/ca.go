@@ -57,7 +57,7 @@ Existing files are never overwritten.`,
 			if _, err := ca.Init(args[0], cluster, lifetime); err != nil {
 				return err
 			}
-			return printLine(s, "created CA for cluster %s in %s; keep %s secret",
+			return cmdutil.PrintLine(s, "created CA for cluster %s in %s; keep %s secret",
 				cluster, args[0], filepath.Join(args[0], ca.KeyFile))
 		},
 	}
@@ -99,7 +99,7 @@ ROLE is master, worker or client, and NAME is that of the node or the user. Add 
 			if err != nil {
 				return err
 			}
-			return printLine(s, "issued %s in %s, valid until %s",
+			return cmdutil.PrintLine(s, "issued %s in %s, valid until %s",
 				cert.URIs[0], out, cert.NotAfter.UTC().Format(time.RFC3339))
 		},
 	}
@@ -136,7 +136,8 @@ Daemons load the new files within seconds, or immediately on SIGHUP.`,
 					return err
 				}
 				until := cert.NotAfter.UTC().Format(time.RFC3339)
-				if err := printLine(s, "renewed %s in %s, valid until %s", cert.URIs[0], node, until); err != nil {
+				err = cmdutil.PrintLine(s, "renewed %s in %s, valid until %s", cert.URIs[0], node, until)
+				if err != nil {
 					return err
 				}
 			}
@@ -181,8 +182,9 @@ all nodes have loaded them.
 			if err := do(a); err != nil {
 				return err
 			}
-			return printLine(s, "%s: done; now renew every certificate (hearth operator ca renew --ca-dir %s DIR...) "+
-				"and copy it to its machine", args[0], args[1])
+			return cmdutil.PrintLine(s,
+				"%s: done; now renew every certificate (hearth operator ca renew --ca-dir %s DIR...) "+
+					"and copy it to its machine", args[0], args[1])
 		},
 	}
 	cmdutil.ExpiresVar(cmd.Flags(), &lifetime, ca.DefaultCALifetime, "lifetime or end date of the new CA")
@@ -215,11 +217,12 @@ installed from bundles, run "hearth cluster renew" and install the new ones.`,
 				return err
 			}
 			for _, i := range revoked {
-				if err := printLine(s, "revoked %s, serial number %s", i.Identity, i.Serial); err != nil {
+				if err := cmdutil.PrintLine(s, "revoked %s, serial number %s", i.Identity, i.Serial); err != nil {
 					return err
 				}
 			}
-			return printLine(s, "now copy %s to every machine, next to ca.pem", filepath.Join(dir, tlsconf.RevokedFile))
+			return cmdutil.PrintLine(s, "now copy %s to every machine, next to ca.pem",
+				filepath.Join(dir, tlsconf.RevokedFile))
 		},
 	}
 	bindCA(cmd, &dir)

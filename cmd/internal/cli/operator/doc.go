@@ -1,3 +1,3 @@
-// Package operator implements the commands that administer a cluster: status, workers, queues, settings, users and
-// their logins, secrets, webhooks, installation, and everything below `hearth operator` except simulate.
+// Package operator implements `hearth operator`: Raft, gossip, snapshots, upgrades, the CA, the key of secrets, the
+// audit log and the simulator. Its subcommand token is in package user, and recover is in package daemon.
 package operator

@@ -56,7 +56,7 @@ func newGossipKeysGenerate(s cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printLine(s, "%s", key)
+			return cmdutil.PrintLine(s, "%s", key)
 		},
 	}
 }

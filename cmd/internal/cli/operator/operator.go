@@ -8,7 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cluster"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/user"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -44,7 +46,7 @@ func NewOperator(s cmdutil.Streams) *cobra.Command {
 	}
 	snapshot.AddCommand(newSnapshotSave(s), newSnapshotInspect(s), newSnapshotRestore(s))
 	cmd.AddCommand(raft, gossip, snapshot, newSimulate(s), newSecretKeys(s), newUpgrade(s),
-		newCA(s), newTokenCommand(s), newAudit(s))
+		newCA(s), user.NewToken(s), newAudit(s))
 	return cmd
 }
 
@@ -57,7 +59,7 @@ func newRaftList(s cmdutil.Streams) *cobra.Command {
 			return nil, nil, err
 		}
 		v := RaftView{Version: api.ViewVersion, Masters: masters}
-		return v, func(w io.Writer) error { return mastersTable(w, v.Masters) }, nil
+		return v, func(w io.Writer) error { return cluster.MastersTable(w, v.Masters) }, nil
 	})
 }
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/text/encoding/unicode"
 
-	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/cli/clitest"
+	"github.com/hearthd/hearth/cmd/internal/cli/login"
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
 	"github.com/hearthd/hearth/config"
@@ -23,15 +23,6 @@ import (
 	"github.com/hearthd/hearth/test/support/testca"
 )
 
-// savedForms returns text as Notepad and PowerShell save it.
-func savedForms(text string) map[string]string {
-	crlf := strings.ReplaceAll(text, "\n", "\r\n")
-	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(crlf)
-	return map[string]string{"CRLF": crlf, "a byte order mark": "\ufeff" + crlf, "UTF-16": wide}
-}
-
-func stdinOf(text string) cmdutil.Streams { return cmdutil.Streams{In: strings.NewReader(text)} }
-
 func TestReaders_GiveTheSameResultHoweverAFileIsSaved(t *testing.T) {
 	token, _ := model.NewBearer(rand.Reader)
 	key := strings.Repeat("A", 43) + "=\n"
@@ -40,18 +31,18 @@ func TestReaders_GiveTheSameResultHoweverAFileIsSaved(t *testing.T) {
 		data, _ := os.ReadFile(path)
 		return string(data)
 	}
-	login := fmt.Sprintf("{\"hearth_login\": 1,\n\"masters\": [\"a:1\"], \"ca\": \"x\", \"token\": %q}\n", token.Reveal())
+	loginFile := fmt.Sprintf("{\"hearth_login\": 1,\n\"masters\": [\"a:1\"], \"ca\": \"x\", \"token\": %q}\n", token.Reveal())
 	for name, tc := range map[string]struct {
 		text string
 		read func(path string) (any, error)
 	}{
-		"login": {login, func(path string) (any, error) { return loginfile.Read(path) }},
+		"login": {loginFile, func(path string) (any, error) { return loginfile.Read(path) }},
 		"token": {token.Reveal() + "\n", func(path string) (any, error) {
 			got, err := config.ReadToken(path)
 			return got.Reveal(), err
 		}},
 		"token on standard input": {token.Reveal() + "\n", func(path string) (any, error) {
-			got, err := askToken(stdinOf(content(path)))
+			got, err := login.AskToken(clitest.StdinOf(content(path)))
 			return got.Reveal(), err
 		}},
 		"Spark secret": {"Zürich\n", func(path string) (any, error) {
@@ -75,7 +66,7 @@ func TestReaders_GiveTheSameResultHoweverAFileIsSaved(t *testing.T) {
 		}},
 		"gossip keys": {"# old\n" + key, func(path string) (any, error) { return gossip.ReadKeyFile(path) }},
 		"new gossip key": {key, func(path string) (any, error) {
-			got, err := readKeyInput(stdinOf(""), path)
+			got, err := readKeyInput(clitest.StdinOf(""), path)
 			return got.Reveal(), err
 		}},
 		"CA": {content(certs.CAFile), func(path string) (any, error) {
@@ -111,35 +102,11 @@ func TestReaders_GiveTheSameResultHoweverAFileIsSaved(t *testing.T) {
 				return fmt.Sprint(got)
 			}
 			want := read("clean", tc.text)
-			for form, text := range savedForms(tc.text) {
+			for form, text := range clitest.SavedForms(tc.text) {
 				if got := read(form, text); got != want {
 					t.Errorf("%s: got %q, want %q", form, got, want)
 				}
 			}
 		})
-	}
-}
-
-func TestAskSecret_CleansAPasswordAndKeepsAnythingElse(t *testing.T) {
-	want := map[string]string{"\ufeffabc": "abc", "abc\n\n": "abc", " a\tb \n": " a\tb ", "\xff\xfea\x00b\x00": "ab"}
-	for _, text := range savedForms("Zürich\n") {
-		want[text] = "Zürich"
-	}
-	for _, exact := range []string{
-		"\x05\x02\x00\x00\x00\x41keytab\r\n", "a\r\nb\r\n", "\ufeff{\n}\n", "Z\xfcrich\n",
-		"\xff\xfe\x31\x5a\x77\x6b", "\xff\xfea\x00\x01\x00", "\xfe\xff\x00a\xd8",
-	} {
-		want[exact] = exact
-	}
-	for input, value := range want {
-		if got, err := askSecret(t.Context(), stdinOf(input)); got.Reveal() != value || err != nil {
-			t.Errorf("%q: got %q, %v, want %q", input, got.Reveal(), err, value)
-		}
-	}
-	long := strings.Repeat("x", model.MaxSecretBytes)
-	for _, input := range []string{"\ufeff\r\n", long + "\n\n\nmore", "\ufeff" + long + "more"} {
-		if got, err := askSecret(t.Context(), stdinOf(input)); err == nil {
-			t.Errorf("%.20q: got %d bytes, want an error", input, len(got.Reveal()))
-		}
 	}
 }

@@ -1,6 +1,6 @@
 """Checks that a program gets the result of a local Spark, or an error, after a project's file has changed.
 
-usage: versions.py local|job|notebook PROPERTIES_FILE, or script PROPERTIES_FILE SAVE_MODE
+usage: versions.py local|job|files|notebook PROPERTIES_FILE, or script PROPERTIES_FILE SAVE_MODE
 
 "local" runs every case with a local Spark, which must give the expected result where the cluster may refuse.
 """
@@ -14,6 +14,7 @@ import time
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, Callable
 
 from pyspark.sql import SparkSession
@@ -115,6 +116,17 @@ def check_job() -> None:
         check(f"replaced {name}", lambda name=name: spark.read.text(name).count(), 2)
 
 
+def check_added_files() -> None:
+    """Runs without a project. The submitter's Hadoop configuration names HDFS, and the workers have none."""
+    check("before", read("rate.txt"), "1")
+    write("rate.txt", "5")
+    write("same.txt", "1")
+    check("other files", read("same.txt"), "1")
+    check("rewritten", read("rate.txt"), "5", "Permission denied: 'rate.txt'")
+    check("no scheme", lambda: overwrite("out", 1), None, "puts that path on hdfs,")
+    check("a scheme", lambda: overwrite(f"file://{Path.cwd()}/out", 1), ["1"])
+
+
 def run_script(kind: str) -> int:
     """Counts the rows after a script has deleted and written its output. A local Spark needs no other process."""
     if MODE == "local":
@@ -137,8 +149,30 @@ def overwrite(path: str, value: int) -> list:
     return [row[0] for row in spark.read.csv(path).collect()]
 
 
+def check_cells() -> None:
+    """Stands in for IPython, which is not installed here."""
+    history = [""]
+    shell = SimpleNamespace(history_manager=SimpleNamespace(input_hist_raw=history))
+    sys.modules["IPython"] = SimpleNamespace(get_ipython=lambda: shell)
+
+    def cell(code: str, fresh: bool) -> int:
+        history.append(code)
+        if fresh and Path("cells").exists():
+            shutil.rmtree("cells")
+        spark.range(0, 5, 1, 1).write.mode("append").parquet("cells")
+        return spark.read.parquet("cells").count()
+
+    check("a cell", lambda: cell("first", fresh=True), 5)
+    check("the next cell", lambda: cell("second", fresh=False), 10)
+    check("the first cell again", lambda: cell("first", fresh=True), 5, "an earlier query has written 'cells'")
+    del sys.modules["IPython"]
+
+
 def check_datasets() -> None:
+    check_cells()
     check("first run", lambda: script("append"), 10)
+    check("the cell again", lambda: script("append"), 10, "an earlier query has written 'out'")
+    check("the cell again, with an overwrite", lambda: script("overwrite"), 10)
     check("second run", lambda: run_script("append"), 10, "another Python process")
     check("second run that overwrites", lambda: run_script("overwrite"), 10)
     check(
@@ -200,6 +234,9 @@ if MODE in ("local", "job"):
     check_job()
     if MODE == "local":
         check_datasets()
+elif MODE == "files":
+    spark = SparkSession.builder.getOrCreate()
+    check_added_files()
 elif MODE == "script":
     connect()
     print(script(sys.argv[3]))

@@ -54,9 +54,8 @@ def stream(checkpoint: object, output: object) -> int:
 
 def unnamed_stream() -> int:
     source = spark.readStream.schema("value STRING").text(str(SHARED / "in"))
-    if MODE == "client":  # its executors keep state at the path of the driver's temporary directory
-        source = source.dropDuplicates()
-    source.writeStream.trigger(availableNow=True).format("memory").queryName("seen").start().awaitTermination()
+    writer = source.dropDuplicates().writeStream  # executors keep state in the driver's temporary directory
+    writer.trigger(availableNow=True).format("memory").queryName("seen").start().awaitTermination()
     return spark.table("seen").count()
 
 

@@ -1,8 +1,8 @@
 """Runs tasks that take minutes, or counts nine rows if there are none.
 
-usage: long_tasks.py [FILE TASKS SECONDS[,SECONDS...] [busy]]
+usage: long_tasks.py [FILE TASKS SECONDS [busy]]
 
-The tasks take their lengths from the list in turn. They sleep, or with "busy" use that much CPU time.
+The tasks sleep, or with "busy" use that much CPU time.
 Every attempt of a task appends a byte to FILE when it starts. Those beyond TASKS have replaced a killed or failed one.
 """
 
@@ -12,11 +12,10 @@ import time
 from pyspark import SparkContext
 
 
-def work(number, arguments=sys.argv):
+def work(_number, arguments=sys.argv):
     with open(arguments[1], "ab") as file:
         file.write(b".")
-    lengths = arguments[3].split(",")
-    seconds = int(lengths[number % len(lengths)])
+    seconds = int(arguments[3])
     if "busy" not in arguments:
         time.sleep(seconds)
         return

@@ -3,12 +3,16 @@ package io.hearthd.spark;
 import io.hearthd.spark.agent.Agent;
 import io.hearthd.spark.allocation.Allocation;
 import io.hearthd.spark.driver.Differences;
+import io.hearthd.spark.driver.FailedParts;
 import io.hearthd.spark.driver.Progress;
 import io.hearthd.spark.driver.Redaction;
 import io.hearthd.spark.eventlog.EventLog;
 import io.hearthd.spark.files.FileClient;
 import io.hearthd.spark.files.FileServer;
 import io.hearthd.spark.files.SharedDisks;
+import io.hearthd.spark.kerberos.Login;
+import io.hearthd.spark.kerberos.Tokens;
+import io.hearthd.spark.stages.StageListener;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
@@ -53,7 +57,22 @@ public final class HearthPlugin implements SparkPlugin {
   /** Executors load the plugin only if their driver has a FileServer. */
   @Override
   public ExecutorPlugin executorPlugin() {
-    return new FileClient();
+    return new ExecutorParts();
+  }
+
+  private static final class ExecutorParts implements ExecutorPlugin {
+    private final FileClient files = new FileClient();
+
+    @Override
+    public void init(PluginContext driver, Map<String, String> conf) {
+      Tokens.fetchInExecutor(driver, conf);
+      files.init(driver, conf);
+    }
+
+    @Override
+    public void onTaskStart() {
+      files.onTaskStart();
+    }
   }
 
   /** Passes Spark's calls on to each part of the driver's plugin. */
@@ -63,6 +82,7 @@ public final class HearthPlugin implements SparkPlugin {
     // These are null unless they are among the parts.
     private FileServer files;
     private SharedDisks disks;
+    private Tokens tokens;
 
     @Override
     public Map<String, String> init(SparkContext context, PluginContext plugin) {
@@ -95,18 +115,24 @@ public final class HearthPlugin implements SparkPlugin {
         return;
       }
       if (clusterMode) {
-        Collections.addAll(parts, new Progress(), new Differences());
+        Collections.addAll(
+            parts, new Progress(), new FailedParts(), new StageListener(), new Differences());
       }
       boolean allocates = Agent.has(Agent.ALLOCATION) && usesCluster(context);
       boolean checksDisks = clusterMode || (Agent.has(Agent.DISKS) && usesCluster(context));
       if (!checksDisks && !allocates) {
         return;
       }
-      String problem = Release.problem();
+      boolean kerberos = Login.mayApply(context);
+      String problem = Release.problem(kerberos);
       if (problem != null) {
         Allocation.withdrawDefault(conf);
-        warnOfRelease(problem);
+        warnOfRelease(problem, kerberos);
         return;
+      }
+      if (kerberos) { // before the parts that may use HDFS
+        tokens = new Tokens();
+        parts.add(tokens);
       }
       if (clusterMode) {
         parts.add(new EventLog());
@@ -125,8 +151,11 @@ public final class HearthPlugin implements SparkPlugin {
       return context.master().startsWith("spark://");
     }
 
-    private static void warnOfRelease(String problem) {
+    private static void warnOfRelease(String problem, boolean kerberos) {
       String losses = "this job requests executors as on Spark Standalone and writes unchecked";
+      if (kerberos) {
+        losses += ", gives its executors no Kerberos tokens";
+      }
       if (clusterMode) {
         losses += ", has no default event log, and cannot use relative paths across hosts";
       }
@@ -150,6 +179,9 @@ public final class HearthPlugin implements SparkPlugin {
 
     @Override
     public Object receive(Object message) {
+      if (message instanceof String) {
+        return tokens.receive(message);
+      }
       Object response = disks.receive(message);
       return response != null ? response : files.receive(message);
     }

@@ -2,6 +2,7 @@ package io.hearthd.spark;
 
 import io.hearthd.spark.allocation.AllocationInternals;
 import io.hearthd.spark.eventlog.EventLogInternals;
+import io.hearthd.spark.kerberos.Tokens;
 import io.hearthd.spark.shim.Shims;
 
 /**
@@ -14,6 +15,11 @@ public final class Release {
 
   /** Returns why Hearth must leave Spark's internals alone, or null. It changes nothing. */
   public static String problem() {
+    return problem(false);
+  }
+
+  /** With kerberos, it also loads and checks the classes that only such a job uses. */
+  static String problem(boolean kerberos) {
     String version = org.apache.spark.package$.MODULE$.SPARK_VERSION();
     if (!TestedSeries.includes(version)) {
       return "this version of Hearth has not been tested with Spark " + version;
@@ -22,6 +28,9 @@ public final class Release {
       Shims.link();
       AllocationInternals.check();
       EventLogInternals.check();
+      if (kerberos) {
+        Tokens.check();
+      }
       return null;
     } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
       return "Spark " + version + " differs from the tested builds (" + e + ")";

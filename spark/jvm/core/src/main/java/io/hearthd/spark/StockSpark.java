@@ -10,6 +10,11 @@ public final class StockSpark {
   private StockSpark() {}
 
   public static boolean isChosen(SparkConf conf) {
-    return Boolean.parseBoolean(conf.get(PROPERTY, "").trim());
+    return isChosen(conf.get(PROPERTY, ""));
+  }
+
+  /** Reads a value of PROPERTY. */
+  public static boolean isChosen(String value) {
+    return Boolean.parseBoolean(value.trim());
   }
 }

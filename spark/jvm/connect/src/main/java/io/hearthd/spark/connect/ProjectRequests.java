@@ -2,6 +2,7 @@ package io.hearthd.spark.connect;
 
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import io.hearthd.spark.files.Notebooks;
 import java.io.IOException;
 import java.util.HashMap;
 import java.util.List;
@@ -76,7 +77,11 @@ final class ProjectRequests<ReqT> extends ForwardingServerCallListener<ReqT> {
         response.put("replaced", List.of()); // the package may be a release older than the cluster
         response.put("version", ProjectMirror.copiedVersion());
       }
-      case "report" -> ProjectMirror.report((Map<String, String>) request.get("files"));
+      case "report" -> {
+        ProjectMirror.report((Map<String, String>) request.get("files"));
+        ((List<String>) request.getOrDefault("deleted", List.of()))
+            .forEach(Notebooks::noteDeletedOnLaptop);
+      }
       case "clock" -> response.put("ms", System.currentTimeMillis());
       case "output" -> {
         long sinceMs = ((Number) request.get("since")).longValue();

@@ -4,6 +4,7 @@ import io.hearthd.spark.HearthPlugin;
 import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.files.Fetches;
 import io.hearthd.spark.guard.SqlServers;
+import io.hearthd.spark.kerberos.Login;
 import io.hearthd.spark.shim.Shims;
 import java.io.File;
 import java.io.IOException;
@@ -28,8 +29,12 @@ final class ClusterSubmit extends SparkSubmit {
   @Override
   @SuppressWarnings({"rawtypes", "unchecked"}) // the type arguments include Scala's Seq
   public Tuple4 prepareSubmitEnvironment(SparkSubmitArguments args, Option hadoopConf) {
-    if (!StockSpark.isChosen(args.toSparkConf(Option.empty()))) {
+    SparkConf given = args.toSparkConf(Option.empty());
+    if (!StockSpark.isChosen(given)) {
       markRoutineLogRecords(args.mainClass());
+    } else if (Login.hasKeytab(given)) {
+      System.err.println(
+          "WARNING: Hearth: with " + StockSpark.PROPERTY + ", the job does not log in to Kerberos");
     }
     String submitted = args.primaryResource();
     prepareDirectory(args);
@@ -66,6 +71,9 @@ final class ClusterSubmit extends SparkSubmit {
    */
   static void prepareDirectory(SparkSubmitArguments args) {
     SparkConf conf = args.toSparkConf(Option.empty());
+    if (!StockSpark.isChosen(conf)) {
+      Login.withKeytab(conf); // the application may be on HDFS
+    }
     String location = args.primaryResource();
     Fetches.begin();
     try {

@@ -2,6 +2,7 @@ package io.hearthd.spark.driver;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.TestedSeries;
 import io.hearthd.spark.shim.Shims;
 import java.io.File;
@@ -29,6 +30,10 @@ public final class Driver {
     String[] submitArgs = withProperties(properties, Arrays.asList(args).subList(2, args.length));
     chooseIvyHome();
     requireShims();
+    if (!StockSpark.isChosen(properties.getProperty(StockSpark.PROPERTY, ""))) {
+      PackageProxy.install();
+      FailedThreads.install();
+    }
     ClusterSubmit driver = new ClusterSubmit();
     if (args[0].equals("prepare")) {
       ClusterSubmit.prepareDirectory(driver.parseArguments(submitArgs));

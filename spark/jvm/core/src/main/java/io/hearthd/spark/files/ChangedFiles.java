@@ -138,7 +138,7 @@ final class ChangedFiles {
   }
 
   /** Unlike the mtime, a copy or a rename cannot leave this in the past. */
-  private static FileTime ctimeOf(File file) throws IOException {
+  static FileTime ctimeOf(File file) throws IOException {
     return (FileTime) Files.getAttribute(file.toPath(), "unix:ctime");
   }
 

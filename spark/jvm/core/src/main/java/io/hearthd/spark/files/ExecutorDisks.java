@@ -22,6 +22,7 @@ import scala.runtime.BoxedUnit;
 final class ExecutorDisks implements IsolatedRpcEndpoint {
   private final PluginContext driver;
   private final boolean clusterMode;
+  private final boolean seesDriver;
 
   /** Starts the path of a stream's checkpoint that the program has not named. */
   private final String temporaryCheckpoint;
@@ -42,7 +43,8 @@ final class ExecutorDisks implements IsolatedRpcEndpoint {
   ExecutorDisks(PluginContext driver, boolean clusterMode, String driverTemp, String sharedDir) {
     this.driver = driver;
     this.clusterMode = clusterMode;
-    temporaryCheckpoint = driverTemp + "/temporary-";
+    temporaryCheckpoint = driverTemp + SharedDisks.TEMPORARY_CHECKPOINT;
+    seesDriver = sharedDir != null;
     own.add(new File(System.getProperty("java.io.tmpdir")).getAbsolutePath());
     own.add(SharedDisks.tempDir());
     for (String directory : String.valueOf(System.getenv("SPARK_EXECUTOR_DIRS")).split(":")) {
@@ -100,6 +102,9 @@ final class ExecutorDisks implements IsolatedRpcEndpoint {
 
   /** Reports whether an absolute path must be reached through the driver. */
   boolean isForwarded(String path) throws IOException {
+    if (clusterMode && !seesDriver && path.startsWith(temporaryCheckpoint)) {
+      return true; // the stream's state
+    }
     String dataset = unchecked.rootOf(path);
     if (dataset != null) {
       if (!isShared(new File(dataset))) {

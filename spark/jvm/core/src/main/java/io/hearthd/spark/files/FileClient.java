@@ -52,13 +52,15 @@ public final class FileClient implements ExecutorPlugin {
   private static volatile String sharedDir;
 
   private boolean hasProject;
+  private boolean hasAddedFiles;
 
-  /** The latest stage for which this executor knows the project's changed files. */
+  /** The latest stage for which this executor knows which files the driver has changed. */
   private int knownStage = -1;
 
   @Override
   public void init(PluginContext context, Map<String, String> conf) {
     hasProject = conf.containsKey("project");
+    hasAddedFiles = conf.containsKey("added");
     String dir = conf.get("dir"); // a driver in client mode serves no directory
     if (dir != null && new File(dir, ".hearth-spark.properties").canWrite()) {
       sharedDir = dir;
@@ -80,11 +82,18 @@ public final class FileClient implements ExecutorPlugin {
   @Override
   public synchronized void onTaskStart() {
     TaskContext task = TaskContext.get();
-    if (!hasProject || task.stageId() <= knownStage) {
+    if (task.stageId() <= knownStage) {
       return;
     }
     try {
-      ChangedFiles.publish((String) ask("changes", ".", task.stageId()));
+      if (hasProject) {
+        ChangedFiles.publish((String) ask("changes", ".", task.stageId()));
+      }
+      if (hasAddedFiles) {
+        for (String name : (String[]) ask("changedAdded", ".")) {
+          AddedFiles.withdraw(name);
+        }
+      }
       knownStage = task.stageId();
     } catch (IOException e) { // Spark would only log an exception from here
       TaskCompletionListener fail =

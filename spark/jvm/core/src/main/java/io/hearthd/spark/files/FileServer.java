@@ -44,6 +44,7 @@ public final class FileServer implements DriverPlugin {
   private SparkContext context;
   private RawLocalFileSystem hadoop;
   private ChangedFiles changes;
+  private AddedFiles added;
 
   /** In client mode it serves nothing, because executors may have fewer rights than the driver. */
   private final boolean clusterMode;
@@ -63,6 +64,10 @@ public final class FileServer implements DriverPlugin {
     forExecutors.put("dir", DIR.getPath());
     if (ChangedFiles.ARCHIVE.exists()) {
       forExecutors.put("project", "true");
+    }
+    added = new AddedFiles(System.getProperty("spark.files", ""));
+    if (!added.isEmpty()) {
+      forExecutors.put("added", "true");
     }
     return forExecutors;
   }
@@ -101,7 +106,10 @@ public final class FileServer implements DriverPlugin {
       throw new IOException("a driver in client mode serves no files");
     }
     File file = (name + "/").startsWith("./") ? new File(DIR, name) : asInProgram(name);
-    boolean isServed = !name.startsWith("/") || SharedDisks.isAccepted(name);
+    boolean isServed =
+        !name.startsWith("/")
+            || SharedDisks.isAccepted(name)
+            || name.startsWith(SharedDisks.tempDir() + SharedDisks.TEMPORARY_CHECKPOINT);
     if (!isServed || ("/" + name + "/").contains("/../") || isPrivate(file)) {
       throw new IOException(file + " is not among the job's files");
     }
@@ -128,6 +136,8 @@ public final class FileServer implements DriverPlugin {
         return file.exists();
       case "changes":
         return changes().before((Integer) args[0]);
+      case "changedAdded":
+        return added.changed();
       case "status":
         return new Status(file);
       case "list":

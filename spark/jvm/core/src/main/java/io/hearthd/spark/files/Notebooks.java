@@ -32,6 +32,9 @@ public final class Notebooks {
   /** The files on the user's machine, whether they were sent or not. */
   private static final NavigableSet<String> onLaptop = new TreeSet<>();
 
+  /** Takes the place of a writer once the user's Python has tried to delete its dataset. */
+  private static final String DELETED = "deleted";
+
   /** For each dataset, the process that has created or replaced it. */
   private static final NavigableMap<String, String> writers = new TreeMap<>();
 
@@ -90,10 +93,23 @@ public final class Notebooks {
     }
   }
 
+  /** Notes that a notebook takes a path to be deleted, although Spark's version is in place. */
+  public static void noteDeletedOnLaptop(String name) {
+    // Project calls this class with its own lock held.
+    boolean isOutput = new File(FileServer.DIR, name).exists() && Project.datasetOf(name) != null;
+    synchronized (Notebooks.class) {
+      List<String> datasets = Project.within(writers.navigableKeySet(), name);
+      if (isOutput) {
+        datasets.add(name); // it may be only a partition
+      }
+      datasets.forEach(dataset -> writers.put(dataset, DELETED));
+    }
+  }
+
   /**
-   * Fails if a write, such as "append to", would build on the output of another Python process,
-   * which a script that starts with shutil.rmtree believes to be gone. Tables are meant to outlive
-   * a process.
+   * Fails if a write, such as "append to", would build on the output of another Python process, or
+   * on what this one has deleted. A script that starts with shutil.rmtree believes both to be gone.
+   * Tables are meant to outlive a process.
    */
   static synchronized void requireOwn(String write, String name) {
     if (name == null || currentProcess().isEmpty() || name.startsWith("spark-warehouse/")) {
@@ -111,13 +127,17 @@ public final class Notebooks {
     }
     for (String dataset : datasets) {
       if (!writers.get(dataset).equals(currentProcess())) {
+        String writer =
+            writers.get(dataset).equals(DELETED)
+                ? "an earlier query"
+                : "another Python process, such as an earlier run,";
         throw new IllegalStateException(
             String.format(
-                "cannot %s '%s', because another Python process, such as an earlier run, has written"
+                "cannot %s '%s', because %s has written"
                     + " '%s' on your server, and deleting your own files does not delete that. Make"
                     + " the first write an overwrite, use shared storage, or discard all of Spark's"
                     + " output with connect(restart=True)",
-                write, name, dataset));
+                write, name, writer, dataset));
       }
     }
     writers.put(name, currentProcess());

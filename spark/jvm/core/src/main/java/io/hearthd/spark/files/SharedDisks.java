@@ -37,6 +37,9 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
   /** The key, in the executors' configuration, of the driver's temporary directory. */
   static final String DRIVER_TEMP = "temp";
 
+  /** In that directory, starts the path of a stream's checkpoint that the program has not named. */
+  static final String TEMPORARY_CHECKPOINT = "/temporary-";
+
   /** A dataset that drops out of the list is checked again at its next write. */
   static final int MAX_DATASETS = 10_000;
 

@@ -124,6 +124,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
 
     private void checkInsert(InsertIntoHadoopFsRelationCommand insert) {
       Path path = qualify(insert.outputPath());
+      requireSameFileSystem(optionsOf(insert).get("path"), path);
       // Only this run can have created a managed table in its own directory.
       Option<CatalogTable> table = insert.catalogTable();
       if (table.isEmpty() || !table.get().tableType().name().equals("MANAGED")) {
@@ -135,12 +136,17 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       SharedDisks.require(path);
     }
 
-    /** Other sources, such as those for spreadsheets, may write their file in the driver. */
-    private void checkSave(LogicalPlan save) {
+    private static Map<String, String> optionsOf(LogicalPlan write) {
       Map<String, String> options = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
-      for (Object entry : Reflection.listOf(call(save, "options"))) {
+      for (Object entry : Reflection.listOf(call(write, "options"))) {
         options.put((String) ((Tuple2<?, ?>) entry)._1(), (String) ((Tuple2<?, ?>) entry)._2());
       }
+      return options;
+    }
+
+    /** Other sources, such as those for spreadsheets, may write their file in the driver. */
+    private void checkSave(LogicalPlan save) {
+      Map<String, String> options = optionsOf(save);
       String source = call(save, "dataSource").getClass().getName();
       if (!source.matches(".*\\.(delta|hudi)\\..*") || options.get("path") == null) {
         return;
@@ -149,12 +155,28 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
           options.getOrDefault(
               "partitionOverwriteMode", setting("spark.sql.sources.partitionOverwriteMode"));
       Path path = qualify(new Path(options.get("path")));
+      requireSameFileSystem(options.get("path"), path);
       boolean isPartitioned = !options.getOrDefault("__partition_columns", "[]").equals("[]");
       boolean isPartial =
           options.containsKey("replaceWhere")
               || (isPartitioned && overwriteMode.equalsIgnoreCase("dynamic"));
       checkMode(path, (SaveMode) call(save, "mode"), isPartial);
       SharedDisks.require(path);
+    }
+
+    /** Fails if a path without a scheme means the local disk here, but HDFS for the submitter. */
+    private void requireSameFileSystem(String typed, Path qualified) {
+      String theirs = setting("spark.submitter.defaultFS");
+      boolean isLocal = typed != null && "file".equals(qualified.toUri().getScheme());
+      if (!theirs.isEmpty() && isLocal && new Path(typed).toUri().getScheme() == null) {
+        throw new IllegalArgumentException(
+            String.format(
+                "cannot write to '%s', because your Hadoop configuration puts that path on %s, and"
+                    + " the driver's puts it on a local disk. Send yours with --files"
+                    + " \"$HADOOP_CONF_DIR/*-site.xml\", or choose the local disk with --conf"
+                    + " spark.hadoop.fs.defaultFS=file:///",
+                typed, theirs));
+      }
     }
 
     private static void checkMode(Path path, SaveMode mode, boolean isPartial) {

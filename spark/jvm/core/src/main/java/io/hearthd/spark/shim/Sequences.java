@@ -6,8 +6,12 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.deploy.history.EventLogFileReader;
 import org.apache.spark.scheduler.SparkListenerJobStart;
 import org.apache.spark.scheduler.StageInfo;
+import org.apache.spark.sql.execution.SparkPlanInfo;
 import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.metric.SQLMetricInfo;
+import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
 import org.apache.spark.storage.RDDInfo;
+import scala.Tuple2;
 
 /** Spark's methods that return a Seq, which is another type in Scala 2.12 than in 2.13. */
 public interface Sequences {
@@ -15,6 +19,12 @@ public interface Sequences {
   List<RDDInfo> rddInfos(StageInfo stage);
 
   List<StageInfo> stageInfos(SparkListenerJobStart job);
+
+  List<SparkPlanInfo> children(SparkPlanInfo plan);
+
+  List<SQLMetricInfo> metrics(SparkPlanInfo plan);
+
+  List<Tuple2<Object, Object>> accumUpdates(SparkListenerDriverAccumUpdates event);
 
   List<Path> rootPaths(FileIndex index);
 

@@ -13,7 +13,6 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.deploy.ExternalShuffleService;
 import org.apache.spark.network.TransportContext;
 import org.apache.spark.network.crypto.AuthServerBootstrap;
-import org.apache.spark.network.sasl.SecretKeyHolder;
 import org.apache.spark.network.server.TransportServerBootstrap;
 import org.apache.spark.network.shuffle.ExternalShuffleBlockResolver;
 import org.apache.spark.network.util.TransportConf;
@@ -75,7 +74,12 @@ public final class ShuffleService {
     Resolver resolver = new Resolver(transport, database);
     List<TransportServerBootstrap> bootstraps = new ArrayList<>();
     if (authenticate || security.isAuthenticationEnabled()) {
-      bootstraps.add(new AuthServerBootstrap(transport, new Secrets()));
+      bootstraps.add(
+          (channel, handler) -> {
+            Handshake handshake = new Handshake(conf);
+            return new AuthServerBootstrap(new TransportConf("shuffle", handshake), handshake)
+                .doBootstrap(channel, handler);
+          });
     }
     new TransportContext(transport, new Handler(resolver), true)
         .createServer(bind, port, bootstraps);
@@ -110,24 +114,6 @@ public final class ShuffleService {
       return new String(Files.readAllBytes(grantFile(app).toPath()), UTF_8).split("\0");
     } catch (IOException e) {
       throw new SecurityException(app + " has no executor files on this worker", e);
-    }
-  }
-
-  /** Spark limits a connection to the application that it has authenticated as. */
-  static class Secrets implements SecretKeyHolder {
-    @Override
-    public String getSaslUser(String app) {
-      return "sparkSaslUser";
-    }
-
-    @Override
-    public String getSecretKey(String app) {
-      String secret = ShuffleService.grant(app)[0];
-      if (secret.isEmpty()) {
-        throw new SecurityException(
-            app + " has no secret; start the worker with --spark-secret-file");
-      }
-      return secret;
     }
   }
 }

@@ -3,19 +3,24 @@ package io.hearthd.spark.startup;
 import io.hearthd.spark.Release;
 import java.io.File;
 import java.io.IOException;
+import java.security.SecureRandom;
 import java.util.Arrays;
+import java.util.Base64;
 import java.util.Collections;
 import java.util.UUID;
 import java.util.zip.ZipEntry;
 import java.util.zip.ZipFile;
+import org.apache.spark.SecurityManager;
+import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.deploy.PythonRunner;
+import org.apache.spark.rpc.RpcEnv;
 import org.apache.spark.sql.SparkSession;
 
 /** A local job that loads the classes which most executors and drivers need. */
 public final class Training {
-  /** These packages are cached whole, with their subpackages. */
+  /** Every class whose path starts with one of these is cached. */
   private static final String[] PACKAGES = {
     // A local job has no master, and sends nothing between a driver and executors.
     "io/netty/channel/nio/",
@@ -24,10 +29,17 @@ public final class Training {
     "org/apache/spark/network/",
     "org/apache/spark/rpc/",
     "org/apache/spark/scheduler/",
+    // The main class of spark-sql exits the JVM, so this job cannot run it.
+    "org/apache/hadoop/hive/cli/",
+    "org/apache/spark/sql/hive/thriftserver/SparkSQL",
     // One missing class of Janino would make a JVM verify the signature of its jar.
     "org/codehaus/commons/compiler/",
     "org/codehaus/janino/",
   };
+
+  private static final String LOOPBACK = "127.0.0.1";
+  private static final String UI_FILTER = "org.apache.spark.ui.JWSFilter";
+  private static final String JDO = "spark.hadoop.javax.jdo.option.";
 
   private Training() {}
 
@@ -37,6 +49,7 @@ public final class Training {
     System.setProperty("spark.connect.authenticate.token", UUID.randomUUID().toString());
     System.setProperty("spark.connect.grpc.binding.address", "127.0.0.1");
     System.setProperty("spark.connect.grpc.binding.port", "0");
+    protectUi();
     System.setProperty("spark.sql.shuffle.partitions", "2");
     // As in EventLog.java.
     System.setProperty("spark.eventLog.enabled", "true");
@@ -59,6 +72,10 @@ public final class Training {
     if (!spark.version().startsWith("3.")) { // whose Connect server would ignore the token
       trainConnect(spark.sparkContext());
     }
+    trainEncryption(spark.sparkContext(), "AES/CTR/NoPadding", "1");
+    trainEncryption(spark.sparkContext(), "AES/GCM/NoPadding", "2");
+    spark.stop(); // a context has only one catalog
+    trainHive();
     loadInternals();
     for (String entry : System.getProperty("java.class.path").split(File.pathSeparator)) {
       if (entry.endsWith(".jar") && new File(entry).isFile()) {
@@ -66,6 +83,64 @@ public final class Training {
       }
     }
     System.exit(0);
+  }
+
+  /**
+   * Gives the UI the filter that it has in a job, with a key that nobody knows. The UI listens on
+   * SPARK_LOCAL_IP, which the worker sets to the loopback address.
+   */
+  private static void protectUi() {
+    byte[] key = new byte[32];
+    new SecureRandom().nextBytes(key);
+    System.setProperty("spark.ui.port", "0");
+    System.setProperty("spark.ui.filters", UI_FILTER);
+    System.setProperty(
+        "spark." + UI_FILTER + ".param.secretKey", Base64.getUrlEncoder().encodeToString(key));
+  }
+
+  /** Makes one encrypted call over loopback, as an executor of a secured cluster does. */
+  private static void trainEncryption(SparkContext context, String cipher, String engineVersion) {
+    SparkConf conf =
+        context
+            .getConf()
+            .set("spark.network.crypto.enabled", "true")
+            .set("spark.network.crypto.saslFallback", "false")
+            .set("spark.network.crypto.cipher", cipher)
+            .set("spark.network.crypto.authEngineVersion", engineVersion);
+    SecurityManager security = context.env().securityManager();
+    RpcEnv server = RpcEnv.create("server", LOOPBACK, 0, conf, security, false);
+    RpcEnv client = RpcEnv.create("client", LOOPBACK, 0, conf, security, true);
+    try {
+      client.setupEndpointRef(server.address(), "endpoint-verifier"); // every RpcEnv has it
+    } catch (Exception e) { // older releases lack GCM
+      e.printStackTrace();
+    } finally {
+      client.shutdown();
+      server.shutdown();
+    }
+  }
+
+  /** Creates an embedded metastore, as a SQL file does on a cluster without a Hive metastore. */
+  private static void trainHive() {
+    // Hive also finds a hive-site.xml through HIVE_HOME or the class path, so every place that such
+    // a file could name is set here. The default scratch directory is /tmp/hive, which jobs share.
+    try (SparkSession spark =
+        SparkSession.builder()
+            .enableHiveSupport()
+            .config("spark.ui.enabled", "false")
+            .config("spark.eventLog.enabled", "false")
+            .config("spark.sql.warehouse.dir", new File("warehouse").getAbsolutePath())
+            .config("spark.hadoop.fs.defaultFS", "file:///")
+            .config("spark.hadoop.hive.exec.scratchdir", new File("scratch").getAbsolutePath())
+            .config("spark.hadoop.hive.metastore.uris", "")
+            .config(JDO + "ConnectionURL", "jdbc:derby:metastore_db;create=true")
+            .config(JDO + "ConnectionDriverName", "org.apache.derby.jdbc.EmbeddedDriver")
+            .getOrCreate()) {
+      spark.sql("SHOW TABLES").collectAsList();
+      spark.sql("SELECT 1").collectAsList();
+    } catch (Exception | LinkageError e) { // a custom build may lack Hive or Derby
+      e.printStackTrace();
+    }
   }
 
   /** Loads the classes that every driver's check of the release needs. */

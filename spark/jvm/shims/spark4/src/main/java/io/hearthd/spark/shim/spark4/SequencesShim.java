@@ -8,8 +8,12 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.deploy.history.EventLogFileReader;
 import org.apache.spark.scheduler.SparkListenerJobStart;
 import org.apache.spark.scheduler.StageInfo;
+import org.apache.spark.sql.execution.SparkPlanInfo;
 import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.metric.SQLMetricInfo;
+import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
 import org.apache.spark.storage.RDDInfo;
+import scala.Tuple2;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -21,6 +25,10 @@ public final class SequencesShim implements Sequences {
   private final Function<FileIndex, Seq<Path>> rootPaths = FileIndex::rootPaths;
   private final Function<EventLogFileReader, Seq<FileStatus>> eventLogFiles =
       EventLogFileReader::listEventLogFiles;
+  private final Function<SparkPlanInfo, Seq<SparkPlanInfo>> children = SparkPlanInfo::children;
+  private final Function<SparkPlanInfo, Seq<SQLMetricInfo>> metrics = SparkPlanInfo::metrics;
+  private final Function<SparkListenerDriverAccumUpdates, Seq<Tuple2<Object, Object>>>
+      accumUpdates = SparkListenerDriverAccumUpdates::accumUpdates;
 
   @Override
   public List<RDDInfo> rddInfos(StageInfo stage) {
@@ -40,5 +48,20 @@ public final class SequencesShim implements Sequences {
   @Override
   public List<FileStatus> eventLogFiles(EventLogFileReader log) {
     return CollectionConverters.asJava(eventLogFiles.apply(log));
+  }
+
+  @Override
+  public List<SparkPlanInfo> children(SparkPlanInfo plan) {
+    return CollectionConverters.asJava(children.apply(plan));
+  }
+
+  @Override
+  public List<SQLMetricInfo> metrics(SparkPlanInfo plan) {
+    return CollectionConverters.asJava(metrics.apply(plan));
+  }
+
+  @Override
+  public List<Tuple2<Object, Object>> accumUpdates(SparkListenerDriverAccumUpdates event) {
+    return CollectionConverters.asJava(accumUpdates.apply(event));
   }
 }

@@ -1,0 +1,57 @@
+//go:build linux
+
+package cli
+
+import (
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+)
+
+func TestSimKeytab_BecomesASecretOfItsOwn(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const header = "\x05\x02\x00\x00"
+	for name, text := range map[string]string{"a.kt": header + "a", "copy": header + "a", "b.kt": header + "b", "job.py": "print(1)"} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const submit = "spark submit --detach --principal etl "
+	runTeam(t, 1, func(t *testing.T, x team) {
+		x.startSecretsWorker()
+		ann := x.invite("add ann")
+		secretOf := func(flags string, texts ...string) string {
+			t.Helper()
+			id := regexp.MustCompile(`driver-[\d-]+`).FindString(ann.match(submit+flags+" job.py", 0, texts...))
+			j, _ := x.c.View().Job(model.JobID(id))
+			if j.Spec.SparkProperties[sparkconf.Keytab] != "" || j.Spec.Require[sparkconf.KeytabCapability] == "" {
+				t.Errorf("%s: got %+v, want no path, and a worker that knows keytabs", flags, j.Spec)
+			}
+			return j.Spec.Secrets[sparkconf.Keytab]
+		}
+		a, b := secretOf("--keytab a.kt"), secretOf("-c spark.yarn.keytab=b.kt")
+		if again := secretOf("--keytab copy --project .", "not sending a.kt, b.kt, copy"); a == "" || b == "" || a == b || again != a {
+			t.Errorf("got the secrets %q, %q and %q, want one for each content", a, b, again)
+		}
+		ann.match("spark connect start --principal etl --keytab b.kt", 0)
+		ann.match("secret list", 0, a, b)
+		for flags, want := range map[string]string{
+			"--keytab a.kt --files copy":                         "among the job's files",
+			"--keytab a.kt --project . --include a.kt":           "among the job's files",
+			"--keytab local:/k --files b.kt":                     "among the job's files",
+			"--keytab local:/k --secret spark.kerberos.keytab=k": "remove one of them",
+			"--keytab job.py":                                    "is not a keytab",
+			"--keytab missing":                                   "not on this machine",
+			"--keytab a.kt --principal=":                         "needs --principal",
+		} {
+			ann.match(submit+flags+" job.py", cmdutil.ExitUsage, want)
+		}
+	})
+	runJobs(t, func(_ *testing.T, s *simCLI) {
+		s.match("spark connect start --principal etl --keytab a.kt", cmdutil.ExitUsage, "needs a cluster with TLS")
+	})
+}

@@ -1,0 +1,157 @@
+package spark
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/clitest"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	sparksubmit "github.com/hearthd/hearth/spark/submit"
+)
+
+func chdirToProject(t *testing.T) {
+	t.Helper()
+	clitest.ChdirWith(t, map[string]string{
+		"etl.py": `os.getenv("REGION"), os.environ["HOME"]`, "util.py": "", "conf/__init__.py": "", "conf/job.py": "", "in.csv": "",
+		".gitignore": "local*", "conf/local.yml": "", "local_settings.py": "", "client.pem": "", "query.sql": "select 1",
+		"ok.ipynb":    `{"cells": [{"cell_type": "code", "source": ["1\n", "%pip install a"], "outputs": ["salaries"]}]}`,
+		"empty.ipynb": "{}", "broken.ipynb": "<<<<", "scala.ipynb": `{"metadata": {"kernelspec": {"language": "scala"}}}`,
+	})
+}
+
+func TestSparkSubmit_RunsScriptsModulesAndNotebooks(t *testing.T) {
+	chdirToProject(t)
+	for line, want := range map[string]string{
+		"conf/job.py 1":                    "./job.py 1",
+		"--project . conf/job.py 1":        "./conf/job.py 1",
+		"--project conf job.py 1":          "./job.py 1",
+		"--project . -m conf.job --name x": "./.hearth-run.py -m conf.job --name x",
+		"-m library":                       "./.hearth-run.py -m library",
+		"--project . ok.ipynb":             "./.hearth-run.py ok.ipynb",
+	} {
+		_, req, _ := parseSpark(t, line)
+		if got := req.Resource + " " + strings.Join(req.Args, " "); got != want {
+			t.Errorf("%s: runs %q, want %q", line, got, want)
+		}
+		if uploads := len(req.Artifacts) > 0; uploads != strings.Contains(line, "--project") {
+			t.Errorf("%s: has the artifacts %v", line, req.Artifacts)
+		}
+	}
+}
+
+func TestSparkSubmit_SendsALoneNotebookWithoutItsOutputs(t *testing.T) {
+	chdirToProject(t)
+	f, _, _ := parseSpark(t, "ok.ipynb")
+	if got := string(f.Local.Inline[0].Data); !strings.Contains(got, "%pip") || strings.Contains(got, "salaries") {
+		t.Errorf("got %s, want only the code", got)
+	}
+}
+
+func TestSparkSubmit_RefusesLargeDataUntilTheUserDecides(t *testing.T) {
+	clitest.ChdirWith(t, map[string]string{"sum.py": "", "conf/a.csv": "1\n", "conf/b c.csv": strings.Repeat("1\n", 6_000_000)})
+	_, _, _, err := tryParseSpark(t, "--project . sum.py")
+	for _, want := range []string{"--include 'conf/b c.csv'", "--exclude 'conf/b c.csv'"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	for _, choice := range []string{"--include conf", "--exclude conf", "--exclude b*.csv"} {
+		parseSpark(t, "--project . "+choice+" sum.py")
+	}
+}
+
+func TestSparkSubmit_RefusesWhatCannotRun(t *testing.T) {
+	chdirToProject(t)
+	for line, want := range map[string]string{
+		"in.csv":                                               "must be a .py, .ipynb",
+		"conf":                                                 "use --project",
+		"--files conf etl.py":                                  "use --project",
+		"--requirements . etl.py":                              "use --project .",
+		"--project etl.py etl.py":                              "not a directory",
+		"--include in.csv etl.py":                              "applies to --project",
+		"--project . --include .. etl.py":                      "must be a file or directory in",
+		"--exclude in.csv etl.py":                              "applies to --project",
+		"--project . --exclude typo etl.py":                    "must be a file or directory in",
+		"--project . --exclude [ etl.py":                       "or a pattern",
+		"--project . --exclude conf/** etl.py":                 "cannot have **",
+		"--project . --exclude . etl.py":                       "the whole project",
+		"--project . --include in.csv --exclude in.csv etl.py": "also included",
+		"-m etl":                "hearth spark submit --project . -m etl",
+		"--project . -m etl.py": "omit -m",
+		"--project . -m conf":   "conf/__main__.py",
+		"broken.ipynb":          "not a Jupyter notebook",
+		"empty.ipynb":           "no code",
+		"scala.ipynb":           "only Python notebooks",
+		"ok.ipynb --follow":     "a notebook takes none",
+	} {
+		if _, _, _, err := tryParseSpark(t, line); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestSparkSubmit_SaysWhatDiffersFromThisMachine(t *testing.T) {
+	chdirToProject(t)
+	for line, want := range map[string]string{
+		"REGION=1 HOME=/h etl.py":           "your code reads REGION, which",
+		"REGION=1 --project . util.py":      "your code reads REGION, which",
+		"REGION=1 -e REGION etl.py":         "",
+		"REGION=1 --secret REGION=r etl.py": "",
+		"etl.py":                            "",
+		"PYSPARK_SUBMIT_ARGS=x etl.py":      "PYSPARK_SUBMIT_ARGS has no effect",
+		"ok.ipynb":                          "`pip install` in a cell",
+		"--project . etl.py":                "not sending conf/local.yml, local_settings.py (ignored by Git)",
+	} {
+		if _, _, got := parseSpark(t, line); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestSparkSubmit_PrefersTheProjectsPySpark(t *testing.T) {
+	clitest.ChdirWith(t, map[string]string{"a.py": "", "requirements.txt": "pyspark-test==1.0\nPySpark[sql] == 3.5.1"})
+	f, req, _ := parseSpark(t, "UV_NO_CONFIG=1 PIP_CONFIG_FILE=/dev/null --project . a.py")
+	warning := preferPySpark(&req, f.Python.PySpark, map[string]string{sparksubmit.VersionProperty: "4.1"})
+	if req.Version != "" || !strings.Contains(warning, "you use PySpark 3.5") {
+		t.Errorf("with a default release: got %q and the warning %q", req.Version, warning)
+	}
+	if warning := preferPySpark(&req, f.Python.PySpark, nil); req.Version != "3.5" || warning != "" {
+		t.Errorf("got %q and the warning %q", req.Version, warning)
+	}
+}
+
+func TestSparkSubmit_ANotebookKeepsTheDefaultRequirements(t *testing.T) {
+	req, err := withNotebookLibraries(sparksubmit.Request{Properties: map[string]string{}}, map[string]string{model.SparkRequirementsProperty: "team"})
+	if got := req.Properties[model.SparkRequirementsProperty]; err != nil || !strings.HasPrefix(got, "team\nnbclient") {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestSuggestProject_PrintsTheCommandThatWorks(t *testing.T) {
+	chdirToProject(t)
+	const notFound = "[PATH_NOT_FOUND] Path does not exist: file:/work/driver-20270103062507-0003/1/"
+	for _, tc := range []struct{ line, reason, want string }{
+		{"etl.py", "No module named 'util'", "\n  hearth spark submit --project . etl.py\n"},
+		{"etl.py", "No such file or directory: 'in.csv'", "--project . etl.py"},
+		{"etl.py", notFound + "*.csv. SQLSTATE: 42K03", "--project . etl.py"},
+		{"etl.py", notFound + "typo.csv.", ""},
+		{"etl.py", "No module named 'library'", ""},
+		{"etl.py", "ValueError: 'in.csv'", ""},
+		{"--project . etl.py", notFound + "conf/local.yml.", "submit --include conf/local.yml --project . etl.py"},
+		{"--project . etl.py", "No module named 'local_settings'", "--include local_settings.py"},
+		{"--project . etl.py", "No such file or directory: 'client.pem'", "--secret file:"},
+		{"--project . etl.py", "No module named 'library'", "uv add"},
+	} {
+		f, _, _ := parseSpark(t, tc.line)
+		var out strings.Builder
+		cmd := &cobra.Command{}
+		cmd.SetErr(&out)
+		f.Python.SuggestProject(cmd, cmdutil.Streams{Args: strings.Fields("spark submit " + tc.line)}, tc.reason)
+		if got := out.String(); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+			t.Errorf("%s, %s: got %q, want %q", tc.line, tc.reason, got, tc.want)
+		}
+	}
+}

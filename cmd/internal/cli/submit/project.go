@@ -1,0 +1,238 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/cmd/internal/requirements"
+	"github.com/hearthd/hearth/cmd/internal/run"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/projectzip"
+	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+)
+
+// fileChoices are the flags that override the rules for the files of a project.
+type fileChoices struct{ include, exclude []string }
+
+func (c *fileChoices) bind(fs *pflag.FlagSet) {
+	fs.StringArrayVar(&c.include, "include", nil,
+		"file or directory of the project to send although it is ignored or large (repeatable)")
+	fs.StringArrayVar(&c.exclude, "exclude", nil,
+		"file, directory or pattern such as '*.parquet' to leave out of the project (repeatable)")
+}
+
+// MaxNamedPaths bounds the paths in one message.
+const MaxNamedPaths = 5
+
+// ProjectView is the JSON output of `hearth project files`.
+type ProjectView struct {
+	Dir     string          `json:"dir"`
+	Entries project.Listing `json:"entries"`
+}
+
+// NewProject returns the `hearth project` command.
+func NewProject(s cmdutil.Streams) *cobra.Command {
+	var choices fileChoices
+	var out cmdutil.Output
+	files := &cobra.Command{
+		Use:   "files [DIR]",
+		Short: "List the files that --project would send, and those that it leaves out",
+		Long: fmt.Sprintf(`List the files that --project DIR would send, and say why the others stay on this
+machine. DIR is the current directory by default. This needs no cluster.
+
+Hearth leaves out what Git ignores, virtual environments and caches, well-known key
+files, links out of the directory, and what --exclude names. --include overrides that,
+but a key file or a link inside an included directory must be included by its own name.
+
+A project with a file over %d MiB, or a directory with over %d MiB of data, is refused
+until --include or --exclude names that data, or Git ignores it.`, project.MaxFileBytes>>20, project.MaxDirBytes>>20),
+		Example: "  hearth project files\n  hearth project files --include data/sample.parquet --exclude data/raw",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			rules, err := projectRules(cmd.Context(), filepath.Clean(filepath.Join(args...)), choices)
+			if err != nil {
+				return cmdutil.Usagef("%w", err)
+			}
+			listing, err := rules.List()
+			if err != nil {
+				return err
+			}
+			if err := checkSize(rules, listing); err != nil {
+				cmdutil.Warnf(cmd, "--project would be refused: %s", err)
+			}
+			view := ProjectView{Dir: rules.Dir(), Entries: listing}
+			return out.Print(s.Out, view, func(w io.Writer) error { return printListing(w, listing) })
+		},
+	}
+	choices.bind(files.Flags())
+	out.BindList(files)
+	cmd := &cobra.Command{Use: "project", Short: "See what --project would send", Args: cobra.NoArgs}
+	cmd.AddCommand(files, &cobra.Command{
+		Use: "scan", Short: "Report changed files to the Python package", Hidden: true, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return project.ServeScans(cmd.Context(), s.In, s.Out) },
+	})
+	return cmd
+}
+
+func printListing(w io.Writer, listing project.Listing) error {
+	for _, e := range listing {
+		switch {
+		case e.LeftOut == project.TooLarge, e.LeftOut == project.InLargeDir:
+			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "refused", safetext.Line(e.Name), e.LeftOut)
+		case e.LeftOut != "":
+			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "left out", safetext.Line(e.Name), e.LeftOut)
+		case !e.IsDir():
+			_, _ = fmt.Fprintf(w, "%10d  %s\n", e.Size, safetext.Line(e.Name))
+		}
+	}
+	files, bytes := listing.Sent()
+	_, err := fmt.Fprintf(w, "%s to send (% .1f)\n", model.Plural(files, "file"), decor.SizeB1024(bytes))
+	return err
+}
+
+func projectRules(ctx context.Context, dir string, choices fileChoices) (*project.Rules, error) {
+	dir, _ = requirements.CutExtras(dir)
+	rules, err := project.NewRules(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, location := range choices.include {
+		if err := rules.Include(location); err != nil {
+			return nil, fmt.Errorf("--include %w", err)
+		}
+	}
+	for _, location := range choices.exclude {
+		if err := rules.Exclude(location); err != nil {
+			return nil, fmt.Errorf("--exclude %w", err)
+		}
+	}
+	return rules, nil
+}
+
+// checkSize refuses large data instead of leaving it out, because Python's glob would take the rest for the whole.
+func checkSize(rules *project.Rules, listing project.Listing) error {
+	names := listing.Oversized()
+	if len(names) == 0 {
+		return nil
+	}
+	example := filepath.Join(rules.Dir(), names[0])
+	if top, _ := rules.Find(names[0]); top == path.Clean(names[0]) { // otherwise it means another file here
+		example = top
+	}
+	return fmt.Errorf("too much data in %s: a project is uploaded again after each edit, so a file may have %d MiB "+
+		"and a directory %d MiB or %d files; send each path anyway, as in `--include %s`, or leave it out with "+
+		"`--exclude %[5]s` or in .gitignore (in Python, pass include= or exclude=)",
+		safetext.Line(model.JoinFirst(names, MaxNamedPaths)), project.MaxFileBytes>>20, project.MaxDirBytes>>20,
+		project.MaxDirFiles, safetext.Line(run.QuoteAll([]string{example})))
+}
+
+// openProject prepares f.contents. The job's script is always sent, and its siblings can be imported.
+func (f *PythonFlags) openProject(ctx context.Context, env []string) error {
+	rules, err := projectRules(ctx, f.project, f.choices)
+	if err != nil {
+		return err
+	}
+	f.Contents, f.Reader.Project = &project.Archive{Rules: rules}, rules
+	if name, ok := rules.Find(f.Script); ok && isProgramFile(name) {
+		f.Script, f.ScriptInProject = filepath.Join(rules.Dir(), name), name
+		target, _ := filepath.EvalSymlinks(f.Script) // Python looks beside the target of a link
+		resolved, _ := rules.Find(target)
+		f.Contents.Roots = []string{path.Dir(cmp.Or(resolved, name))}
+		err = rules.Include(f.Script)
+	} else if current, ok := rules.Find("."); ok { // as for a module or a kernel
+		f.Contents.Roots = []string{current}
+	}
+	for _, entry := range filepath.SplitList(config.Getenv(env, "PYTHONPATH")) {
+		if name, ok := rules.Find(entry); ok {
+			f.Contents.Roots = append(f.Contents.Roots, name)
+		}
+	}
+	return err
+}
+
+func isProgramFile(name string) bool {
+	return path.Ext(name) == ".py" || IsNotebook(name) || launch.IsSQLFile(name)
+}
+
+// IsNotebook reports whether name is that of a Jupyter notebook.
+func IsNotebook(name string) bool { return path.Ext(name) == ".ipynb" }
+
+// packProject writes f.archive, and names what stays behind.
+func (f *PythonFlags) packProject(cmd *cobra.Command, packages []project.Package) error {
+	listing, err := f.Contents.Rules.List()
+	if err != nil {
+		return err
+	}
+	if err := checkSize(f.Contents.Rules, listing); err != nil {
+		return err
+	}
+	if !f.forJob { // Jupyter saves notebooks all the time, which would make each version of the project a new one
+		listing = slices.DeleteFunc(listing, func(e project.Entry) bool { return IsNotebook(e.Name) })
+	}
+	reportLeftOut(cmd, listing)
+	dir, err := f.Reader.TempDir()
+	if err != nil {
+		return err
+	}
+	f.Contents.Listing, f.Contents.Packages = listing, packages
+	f.Archive = filepath.Join(dir, filepath.Base(f.Contents.Rules.Dir())+".zip")
+	return f.Contents.Write(f.Archive)
+}
+
+func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
+	const include = "to send a path anyway, use --include"
+	for _, kind := range []struct {
+		reason         project.Reason
+		prefix, advice string
+	}{
+		{project.Ignored, "", include},
+		{project.Credentials, "warning: ", "use --secret, or --include to send a file unencrypted"},
+		{project.OutsideLink, "warning: ", include},
+		{project.Unreadable, "warning: ", "repair the file, or list it in .gitignore"},
+		{project.BadName, "warning: ", "rename the file"},
+	} {
+		if names := listing.LeftOut(kind.reason); len(names) > 0 {
+			shown := safetext.Line(model.JoinFirst(names, MaxNamedPaths))
+			cmd.PrintErrf("hearth: %snot sending %s (%s); %s\n", kind.prefix, shown, kind.reason, kind.advice)
+		}
+	}
+}
+
+// LoadJob is PythonFlags.load for a job, which gets the project as an artifact.
+func (f *WorkFlags) LoadJob(cmd *cobra.Command, s cmdutil.Streams, script string) error {
+	f.Python.forJob = true
+	if err := f.Python.load(cmd, s, script); err != nil || f.Python.Archive == "" {
+		return err
+	}
+	if name, ok := f.Python.Contents.Rules.Find("."); ok && name != "." && !IsNotebook(script) {
+		cmdutil.Warnf(cmd,
+			"the job starts at the top of the project, not in %s, so its relative paths start there too", name)
+	}
+	file, err := client.HashFile(f.Python.Archive)
+	f.Local.Artifacts = append(f.Local.Artifacts, file.Artifact(projectzip.Name))
+	f.Python.temporary.Uploads = append(f.Python.temporary.Uploads, file)
+	return err
+}
+
+// relocateScript makes a command run the job's copy of a script in the project, such as ./etl.py for shop/etl.py.
+func (f *PythonFlags) relocateScript(argv []string, script string) []string {
+	i := slices.IndexFunc(argv, func(arg string) bool { return filepath.Clean(arg) == script })
+	if i < 0 || f.ScriptInProject == "" {
+		return argv
+	}
+	return slices.Replace(slices.Clone(argv), i, i+1, "./"+f.ScriptInProject)
+}
