@@ -283,6 +283,36 @@ func TestChain_QueuedRunWithIntactInputSurvivesARepeat(t *testing.T) {
 	w.stepIs("check", "QUEUED 1")
 }
 
+func TestChain_QueuedRunWaitsForARepeatOfItsInput(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.exits(w.must(w.runDue(1)).Job, 0)
+	repeat := w.must(w.runStep("nightly", 1)).Job
+	if next, ok := w.v().NextWaitingRun(w.step("transform")); ok {
+		t.Fatalf("transform would start %+v while nightly writes its input again", next)
+	}
+	early := w.runStep("transform", 1) // from a leader that had not seen the repeat yet
+	early.GetRunSchedule().Past, early.GetRunSchedule().Waiting = false, &replogv1.Waiting{Wall: dueAt(1)}
+	w.rejected(early, model.RejectTransition)
+
+	w.exits(repeat, 0)
+	w.must(w.runDue(2)) // a run for another time delays nothing
+	w.exits(w.startWaiting("transform", 1), 0)
+	w.stepIs("transform", "FINISHED 1")
+}
+
+func TestChain_QueuedRunThatAlsoServesTheDueTimeCountsForIt(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.exits(w.must(w.runStep("nightly", 1)).Job, 0)
+	w.exits(w.must(w.runDue(1)).Job, 0)
+	w.exits(w.startWaiting("transform", 1), 0)
+	w.stepIs("transform", "FINISHED 1")
+	if entry := w.step("transform").Runs[0]; entry.DueCount != 1 {
+		t.Errorf("got %+v, want the entry of the due time", entry)
+	}
+}
+
 func TestChain_SuccessfulRepeatLeavesTheQueuedRunOfAPausedStep(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withChain()

@@ -17,8 +17,9 @@ const causeQueueFull model.Rejection = "QUEUE_FULL"
 // enqueue lets a due time wait for a writable schedule, or records why it will not run.
 func (t *tx) enqueue(j *model.NamedJob, q model.QueuedRun) {
 	s := j.Schedule
-	switch {
-	case s.IsQueued(q.Wall):
+	switch i := queuedIndex(s, q.Wall); {
+	case i >= 0: // one run serves both, and it is the regular one if either is
+		s.Queued[i].Scheduled = s.Queued[i].Scheduled || q.Scheduled
 	case s.Paused:
 		t.recordNotStarted(j, q, model.Run{State: model.RunPaused, Cause: "PAUSE", Reason: "the schedule was paused"})
 	case len(s.Queued) >= model.MaxQueuedRuns:
@@ -80,10 +81,15 @@ func (t *tx) markRun(key model.JobKey, id model.JobID, late, only bool) {
 
 // replaceQueued lets an entry take the place of a writable schedule's queued run for the same time, if there is one.
 func replaceQueued(s *model.Schedule, entry *model.Run) {
-	if i := slices.IndexFunc(s.Queued, func(q model.QueuedRun) bool { return q.Wall == entry.DueWall() }); i >= 0 {
+	if i := queuedIndex(s, entry.DueWall()); i >= 0 {
 		setDue(entry, s.Queued[i])
 		s.Queued = slices.Delete(s.Queued, i, i+1)
 	}
+}
+
+// queuedIndex returns the position of a due time in Schedule.Queued, or -1.
+func queuedIndex(s *model.Schedule, wall int64) int {
+	return slices.IndexFunc(s.Queued, func(q model.QueuedRun) bool { return q.Wall == wall })
 }
 
 // setDue makes an entry that of a regular due time, if q is one.
@@ -101,7 +107,8 @@ type WaitingRun struct {
 }
 
 // NextWaitingRun returns the run that a schedule has to start once it has no unfinished job. Queued runs go first, so
-// that a backfill delays tonight's run by one of its own at most. A pause holds them.
+// that a backfill delays tonight's run by one of its own at most. A pause holds them, and so does a predecessor
+// that runs again for the same time.
 func (v *View) NextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 	if len(j.Schedule.Queued) == 0 && !j.Schedule.Backfill.Active() {
 		return WaitingRun{}, false // without the cost of a transaction
@@ -112,7 +119,9 @@ func (v *View) NextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 func (t *tx) nextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 	s, b := j.Schedule, j.Schedule.Backfill
 	if len(s.Queued) > 0 && !s.Paused {
-		return WaitingRun{QueuedRun: s.Queued[0]}, true
+		before, isStep := t.step(j, s.After)
+		inputIsRewritten := isStep && runsFor(before, s.Queued[0].Wall)
+		return WaitingRun{QueuedRun: s.Queued[0]}, !inputIsRewritten
 	}
 	if !b.Active() {
 		return WaitingRun{}, false
@@ -121,12 +130,16 @@ func (t *tx) nextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 	if !b.Only {
 		steps = append(steps, t.laterSteps(j)...)
 	}
-	isCurrent := func(r model.Run) bool { return r.State == model.RunActive && r.DueWall() == b.CurrentWall }
 	busy := b.CurrentWall != 0 && slices.ContainsFunc(steps, func(step *model.NamedJob) bool {
 		queued := step.Schedule.IsQueued(b.CurrentWall) && !step.Schedule.Paused
-		return queued || slices.ContainsFunc(step.Runs, isCurrent)
+		return queued || runsFor(step, b.CurrentWall)
 	})
 	return WaitingRun{model.QueuedRun{Wall: b.NextWall, TimeZone: s.TimeZone}, true}, !busy
+}
+
+// runsFor reports whether a schedule has an active run for a due time.
+func runsFor(j *model.NamedJob, wall int64) bool {
+	return slices.ContainsFunc(j.Runs, func(r model.Run) bool { return r.State == model.RunActive && r.DueWall() == wall })
 }
 
 // runWaiting applies the leader's start of a WaitingRun. The time gets a run or a reason.
