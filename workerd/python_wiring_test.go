@@ -77,7 +77,7 @@ func TestSparkExecutor_OfferReportsPackagesThatCannotBeInstalled(t *testing.T) {
 	testtier.Real(t)
 	const lacksPandas = `[ "$2" = compare ] && { echo 'basic pandas>=2'; exit; }; `
 	const fails = lacksPandas + "exit 2"
-	const installs = lacksPandas + `[ "$1" != venv ] || { mkdir -p venv/bin; ln -s /bin/true venv/bin/python; }`
+	const installs = lacksPandas + `[ "$1" != venv ] || { mkdir -p venv/bin venv/lib/python3.11; ln -s /bin/true venv/bin/python; }`
 	interpreter := filepath.Join(t.TempDir(), "python3")
 	writeScript(t, interpreter, fails)
 	leader, driver := newFakeLeader(t), testport.Listen(t).Addr().String()
@@ -128,7 +128,7 @@ func TestWorker_ReportsRecordedPackagesUntilTheyCanBeInstalled(t *testing.T) {
 	writeScript(t, interpreter, fmt.Sprintf(`echo >>%s/starts
 		[ "$2" = compare ] && { echo %[2]s >%[3]s; [ -e %[2]s/pandas ] || echo 'basic pandas>=2'; exit; }
 		[ -e %[1]s/index ] || { echo >>%[1]s/failures; exit 2; }
-		[ "$1" != venv ] || { mkdir -p venv/bin; ln -s /bin/true venv/bin/python; }`, dir, packages, uv.SearchPathFile))
+		[ "$1" != venv ] || { mkdir -p venv/bin venv/lib/python3.11; ln -s /bin/true venv/bin/python; }`, dir, packages, uv.SearchPathFile))
 	count := func(name string) int {
 		data, _ := os.ReadFile(filepath.Join(dir, name))
 		return len(data)
