@@ -71,11 +71,14 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, 
 	return key, s, res
 }
 
-// checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time.
+// checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time, and from running beside
+// an adjacent step of its chain.
 func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) Result {
 	active := t.unfinishedJobs(key)
-	_, scheduled := t.findSchedule(key)
+	j, scheduled := t.findSchedule(key)
 	switch {
+	case len(active) == 0 && scheduled:
+		return t.checkAdjacent(j, s.ScheduledTime)
 	case len(active) == 0:
 	case scheduled:
 		return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s is active or "+

@@ -124,6 +124,44 @@ func (t *tx) unlink(j *model.NamedJob) {
 	}
 }
 
+// runsFor reports whether a schedule has an active run for a due time.
+func runsFor(j *model.NamedJob, wall int64) bool {
+	isActive := func(r model.Run) bool { return r.State == model.RunActive && r.DueWall() == wall }
+	return wall != 0 && slices.ContainsFunc(j.Runs, isActive)
+}
+
+// adjacentRunning returns the name of j's predecessor or of a successor that has an active run for a due time, or "".
+// j must not start for that time, because one of the two runs would read what the other is still writing.
+func (t *tx) adjacentRunning(j *model.NamedJob, wall int64) string {
+	for _, name := range append([]string{j.Schedule.After}, j.Schedule.Successors...) {
+		if step, ok := t.step(j, name); ok && runsFor(step, wall) {
+			return name
+		}
+	}
+	return ""
+}
+
+// checkAdjacent applies adjacentRunning to a run that a user starts.
+func (t *tx) checkAdjacent(j *model.NamedJob, scheduledTime string) Result {
+	step := t.adjacentRunning(j, model.Run{ScheduledTime: scheduledTime}.DueWall())
+	if step == "" {
+		return Result{}
+	}
+	return reject(model.RejectJobActive, "%s has an active run for %s, and one of %[1]s and %[3]s reads the other's "+
+		"output: wait for that run, or stop it with `hearth kill --wait`", step, scheduledTime, j.Key.Name)
+}
+
+// spoiledInput returns the entry for j if its predecessor's latest job for a due time may have left its output half
+// written.
+func (t *tx) spoiledInput(j *model.NamedJob, wall int64) (model.Run, bool) {
+	before, ok := t.step(j, j.Schedule.After)
+	if !ok {
+		return model.Run{}, false
+	}
+	run, _ := before.RunFor(wall)
+	return stoppedBy(before, run), run.State != model.RunState(model.JobFinished) && mayHaveWritten(run)
+}
+
 // continueChain queues the successors of j, whose run has just succeeded in a time zone.
 func (t *tx) continueChain(j *model.NamedJob, run model.Run, zone string) {
 	if j.Schedule == nil || run.Only || run.DueWall() == 0 {
@@ -140,21 +178,15 @@ func (t *tx) continueChain(j *model.NamedJob, run model.Run, zone string) {
 // stopChain follows an entry of j that is not a success. It stops the backfills that wait for that entry, and records
 // that the later steps do not run. told is the webhook that has heard of the entry, if any. No webhook hears twice.
 //
-// The entry may repeat an earlier success, for which a later step still has a queued run. That step keeps its run,
-// unless it reads j's own output, which the repeat may have left half written.
+// The entry may repeat an earlier success, for which a later step still has a queued or an active run. That step
+// keeps its run, unless it reads j's own output, which the repeat may have left half written.
 func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
 	if j.Schedule == nil || run.DueWall() == 0 {
 		return
 	}
 	t.stopBackfills(j, run)
-	entry := model.Run{
-		State: model.RunSkipped, Cause: causeEarlierStep, Reason: describeStop(j.Key.Name, run),
-		StoppedBy: j.Key.Name, StoppedByRun: run.ID,
-		Due: run.Due, DueCount: run.DueCount, ScheduledTime: run.ScheduledTime,
-	}
-	if run.State == model.RunPaused {
-		entry.State = model.RunPaused
-	}
+	entry := stoppedBy(j, run)
+	entry.Due, entry.DueCount, entry.ScheduledTime = run.Due, run.DueCount, run.ScheduledTime
 	heard := []string{told}
 	inherited := map[string]model.Run{j.Key.Name: entry} // the entry that each step passes on to its successors
 	for _, step := range t.laterSteps(j) {
@@ -164,9 +196,9 @@ func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
 		}
 		queued, isSuccessor := step.Schedule.IsQueued(run.DueWall()), step.Schedule.After == j.Key.Name
 		withdraws := queued && isSuccessor && mayHaveWritten(run)
-		stillRuns, notAsked := queued && skipped.DueCount == 0, isSuccessor && run.Only
-		isSpared := stillRuns || notAsked
-		if isSpared && !withdraws {
+		stillRuns := (queued || runsFor(step, run.DueWall())) && skipped.DueCount == 0
+		notAsked := isSuccessor && run.Only
+		if (stillRuns || notAsked) && !withdraws {
 			continue
 		}
 		webhook := step.Notify
@@ -182,6 +214,18 @@ func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
 		skipped.Extra = t.isPast(own, skipped.DueWall())
 		t.addNoRun(own, skipped, webhook)
 	}
+}
+
+// stoppedBy returns the entry, without its time, of a later step that does not run because of an entry of j.
+func stoppedBy(j *model.NamedJob, run model.Run) model.Run {
+	entry := model.Run{
+		State: model.RunSkipped, Cause: causeEarlierStep, Reason: describeStop(j.Key.Name, run),
+		StoppedBy: j.Key.Name, StoppedByRun: run.ID,
+	}
+	if run.State == model.RunPaused {
+		entry.State = model.RunPaused
+	}
+	return entry
 }
 
 // mayHaveWritten is false for an entry without a job, and for a job that was killed while it waited.

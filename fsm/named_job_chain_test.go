@@ -301,6 +301,58 @@ func TestChain_QueuedRunWaitsForARepeatOfItsInput(t *testing.T) {
 	w.stepIs("transform", "FINISHED 1")
 }
 
+func TestChain_AdjacentStepsNeverRunForTheSameTime(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	first := w.must(w.runDue(1)).Job
+	w.refused(w.runStep("transform", 1), model.RejectJobActive, "nightly has an active run")
+	w.exits(first, 0)
+	reader := w.startWaiting("transform", 1)
+	w.refused(w.runStep("nightly", 1), model.RejectJobActive, "transform has an active run")
+	w.refused(rerunIn(w.v(), first), model.RejectJobActive, "transform has an active run")
+	w.must(w.startBackfill("nightly", 1, 1))
+	if next, ok := w.v().NextWaitingRun(w.nightly()); ok {
+		t.Fatalf("the backfill would start %+v while transform reads its output", next)
+	}
+	w.exits(reader, 0)
+	w.startWaiting("nightly", 1)
+}
+
+func TestChain_FailedRepeatLeavesAnActiveLaterStepAlone(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.exits(w.must(w.runDue(1)).Job, 0)
+	w.exits(w.startWaiting("transform", 1), 0)
+	last := w.startWaiting("check", 1)
+	w.exits(w.must(w.runStep("nightly", 1)).Job, 1)
+	w.exits(last, 0)
+	w.stepIs("check", "FINISHED 1")
+}
+
+func TestChain_BackfillStopsAtInputThatARepeatHasSpoiled(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	for hour := 1; hour <= 2; hour++ {
+		w.exits(w.must(w.runDue(hour)).Job, 0)
+		w.exits(w.startWaiting("transform", hour), 0)
+		w.exits(w.startWaiting("check", hour), 0)
+	}
+	w.must(w.startBackfill("check", 1, 2))
+	filling := w.startWaiting("check", 1)
+	repeat := w.must(w.runStep("transform", 2)).Job
+	w.exits(filling, 0)
+	if next, ok := w.v().NextWaitingRun(w.step("check")); ok {
+		t.Fatalf("the backfill would start %+v while transform writes its input again", next)
+	}
+	w.exits(repeat, 1)
+	if id := w.startWaiting("check", 2); id != "" {
+		t.Errorf("the backfill has started %s on half-written input", id)
+	}
+	if b := w.step("check").Schedule.Backfill; b.Active() || b.CurrentWall != dueAt(2) {
+		t.Errorf("got the backfill %+v, want it stopped at its second time", b)
+	}
+}
+
 func TestChain_QueuedRunThatAlsoServesTheDueTimeCountsForIt(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withChain()

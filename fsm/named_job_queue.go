@@ -107,8 +107,8 @@ type WaitingRun struct {
 }
 
 // NextWaitingRun returns the run that a schedule has to start once it has no unfinished job. Queued runs go first, so
-// that a backfill delays tonight's run by one of its own at most. A pause holds them, and so does a predecessor
-// that runs again for the same time.
+// that a backfill delays tonight's run by one of its own at most. A pause holds them. Any run also waits while an
+// adjacent step runs for the same time.
 func (v *View) NextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 	if len(j.Schedule.Queued) == 0 && !j.Schedule.Backfill.Active() {
 		return WaitingRun{}, false // without the cost of a transaction
@@ -119,9 +119,7 @@ func (v *View) NextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 func (t *tx) nextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 	s, b := j.Schedule, j.Schedule.Backfill
 	if len(s.Queued) > 0 && !s.Paused {
-		before, isStep := t.step(j, s.After)
-		inputIsRewritten := isStep && runsFor(before, s.Queued[0].Wall)
-		return WaitingRun{QueuedRun: s.Queued[0]}, !inputIsRewritten
+		return WaitingRun{QueuedRun: s.Queued[0]}, t.adjacentRunning(j, s.Queued[0].Wall) == ""
 	}
 	if !b.Active() {
 		return WaitingRun{}, false
@@ -134,12 +132,8 @@ func (t *tx) nextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 		queued := step.Schedule.IsQueued(b.CurrentWall) && !step.Schedule.Paused
 		return queued || runsFor(step, b.CurrentWall)
 	})
+	busy = busy || t.adjacentRunning(j, b.NextWall) != ""
 	return WaitingRun{model.QueuedRun{Wall: b.NextWall, TimeZone: s.TimeZone}, true}, !busy
-}
-
-// runsFor reports whether a schedule has an active run for a due time.
-func runsFor(j *model.NamedJob, wall int64) bool {
-	return slices.ContainsFunc(j.Runs, func(r model.Run) bool { return r.State == model.RunActive && r.DueWall() == wall })
 }
 
 // runWaiting applies the leader's start of a WaitingRun. The time gets a run or a reason.
@@ -164,6 +158,10 @@ func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		b.CurrentWall, b.NextWall, b.Started, only = next.Wall, want.GetNextWall(), b.Started+1, b.Only
 	} else {
 		j.Schedule.Queued = slices.Delete(j.Schedule.Queued, 0, 1)
+	}
+	if entry, spoiled := t.spoiledInput(j, next.Wall); spoiled && next.Backfill && !only {
+		t.recordNotStarted(j, next.QueuedRun, entry) // stopChain has already withdrawn a queued run
+		return Result{}
 	}
 	res := t.startRun(j.Key, p)
 	if res.Rejection != model.RejectNone {

@@ -262,6 +262,10 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	if p.GetSubmission() == nil && p.GetRefusal() == "" {
 		return scheduleChanged() // the leader has expected a refusal, and has prepared no job
 	}
+	res = t.checkAdjacent(j, codec.SpecFromProto(p.GetSubmission()).ScheduledTime)
+	if res.Rejection != model.RejectNone {
+		return res
+	}
 	res = t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
 		t.markRun(j.Key, res.Job, p.GetPast(), p.GetOnly())

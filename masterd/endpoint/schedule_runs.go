@@ -97,6 +97,20 @@ func checkEarlierSteps(v *fsm.View, j *model.NamedJob, table recurring.Timetable
 	return nil
 }
 
+// checkInputOfRerun is checkEarlierSteps for a job, which need not be the run of a step.
+func checkInputOfRerun(v *fsm.View, key model.JobKey, scheduledTime string) error {
+	j, ok := v.NamedJob(key)
+	due := model.Run{ScheduledTime: scheduledTime}.DueWall()
+	if !ok || j.Schedule == nil || j.Schedule.After == "" || due == 0 {
+		return nil
+	}
+	table, err := recurring.NewTimetable(j)
+	if err != nil {
+		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
+	return checkEarlierSteps(v, j, table, []int64{due})
+}
+
 // unsuccessfulStep returns the name and the state of the nearest of some steps that has not succeeded for a due time,
 // or "". A step whose record is full may have forgotten a success, so then the step before it decides.
 func unsuccessfulStep(earlier []*model.NamedJob, due int64) (string, model.RunState) {

@@ -51,6 +51,9 @@ func (s *SubmissionService) Rerun(
 			return s.Schedules.RunSchedule(ctx, call, run)
 		}
 		key, submission, err := v.CheckRerun(cmd, j.ID)
+		if err == nil && !req.Only {
+			err = checkInputOfRerun(v, key, submission.ScheduledTime)
+		}
 		if err != nil {
 			return api.RunResponse{}, err
 		}

@@ -54,6 +54,12 @@ func (m *month) observeChain(before, after *fsm.View, cmd *replogv1.Command, res
 		if m.allowed[key] < 0 || len(before.UnfinishedJobs(job.JobKey())) > 0 {
 			m.t.Errorf("%s: %v has started unasked, before its predecessor, or beside another run", model.RFC3339(m.now()), key)
 		}
+		for other := range before.ActiveJobs {
+			adjacent := m.after[key.step] == other.Spec.Name || m.after[other.Spec.Name] == key.step
+			if adjacent && wallOf(other) == key.wall {
+				m.t.Errorf("%s: %v has started beside the run of %s for that time", model.RFC3339(m.now()), key, other.Spec.Name)
+			}
+		}
 	}
 	for old := range before.ActiveJobs {
 		if job, _ := after.Job(old.ID); job.State == model.JobFinished && !m.only[job.ID] {

@@ -34,6 +34,7 @@ func TestSimChain_FailureRepairAndBackfill(t *testing.T) {
 		s.match("schedule run check --for 1999-12-21", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-21.*FAILED")
 		s.match("schedule run check --for 1999-12-22", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-22")
 		s.match("schedule run check --for 1999-12-21 --only --wait", 0)
+		s.match("rerun check", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-21.*--only")
 
 		s.match(submit+"transform --after ingest -- sleep 5", 0)
 		s.match("schedule run transform --for 1999-12-21 --wait", 0, "the chain continues with check")

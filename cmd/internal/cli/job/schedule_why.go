@@ -41,7 +41,8 @@ func explainSchedule(ctx context.Context, c *cmdutil.Session, ref api.ScheduleRe
 		}
 	}
 	if len(v.Queued) > 0 {
-		add(false, "the run for %s waits for the schedule's present job to end", cmdutil.FormatDue(v.Queued[0]))
+		add(false, "the run for %s waits for the schedule's present job, or for an adjacent step that runs for the "+
+			"same time", cmdutil.FormatDue(v.Queued[0]))
 	}
 	for _, problem := range v.Problems {
 		add(true, "the next run cannot start: %s", problem)
