@@ -151,15 +151,18 @@ func (t *tx) checkAdjacent(j *model.NamedJob, scheduledTime string) Result {
 		"output: wait for that run, or stop it with `hearth kill --wait`", step, scheduledTime, j.Key.Name)
 }
 
-// spoiledInput returns the entry for j if its predecessor's latest job for a due time may have left its output half
-// written.
+// spoiledInput returns the run of j's predecessor that was the last to write for a due time, if it has not succeeded.
 func (t *tx) spoiledInput(j *model.NamedJob, wall int64) (model.Run, bool) {
 	before, ok := t.step(j, j.Schedule.After)
 	if !ok {
 		return model.Run{}, false
 	}
-	run, _ := before.RunFor(wall)
-	return stoppedBy(before, run), run.State != model.RunState(model.JobFinished) && mayHaveWritten(run)
+	for _, run := range slices.Backward(before.Runs) {
+		if run.DueWall() == wall && mayHaveWritten(run) {
+			return run, run.State != model.RunState(model.JobFinished)
+		}
+	}
+	return model.Run{}, false
 }
 
 // continueChain queues the successors of j, whose run has just succeeded in a time zone.
@@ -186,7 +189,6 @@ func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
 	}
 	t.stopBackfills(j, run)
 	entry := stoppedBy(j, run)
-	entry.Due, entry.DueCount, entry.ScheduledTime = run.Due, run.DueCount, run.ScheduledTime
 	heard := []string{told}
 	inherited := map[string]model.Run{j.Key.Name: entry} // the entry that each step passes on to its successors
 	for _, step := range t.laterSteps(j) {
@@ -216,11 +218,12 @@ func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
 	}
 }
 
-// stoppedBy returns the entry, without its time, of a later step that does not run because of an entry of j.
+// stoppedBy returns the entry of a later step that does not run because of an entry of j.
 func stoppedBy(j *model.NamedJob, run model.Run) model.Run {
 	entry := model.Run{
 		State: model.RunSkipped, Cause: causeEarlierStep, Reason: describeStop(j.Key.Name, run),
 		StoppedBy: j.Key.Name, StoppedByRun: run.ID,
+		Due: run.Due, DueCount: run.DueCount, ScheduledTime: run.ScheduledTime,
 	}
 	if run.State == model.RunPaused {
 		entry.State = model.RunPaused

@@ -345,11 +345,19 @@ func TestChain_BackfillStopsAtInputThatARepeatHasSpoiled(t *testing.T) {
 		t.Fatalf("the backfill would start %+v while transform writes its input again", next)
 	}
 	w.exits(repeat, 1)
+	retry := w.must(w.runStep("transform", 2)).Job // it never starts, so it repairs nothing
+	w.must(&replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(retry)}}})
+	w.must(w.startBackfill("nightly", 2, 2))
+	w.startWaiting("nightly", 2)
+	entries := len(w.step("check").Runs)
 	if id := w.startWaiting("check", 2); id != "" {
 		t.Errorf("the backfill has started %s on half-written input", id)
 	}
-	if b := w.step("check").Schedule.Backfill; b.Active() || b.CurrentWall != dueAt(2) {
-		t.Errorf("got the backfill %+v, want it stopped at its second time", b)
+	if b := w.step("check").Schedule.Backfill; b.StoppedByRun != repeat || b.CurrentWall != dueAt(2) {
+		t.Errorf("got the backfill %+v, want it stopped at its second time by %s", b, repeat)
+	}
+	if len(w.step("check").Runs) != entries || !w.nightly().Schedule.Backfill.Active() {
+		t.Error("the failure was reported again, or has stopped the backfill that repairs it")
 	}
 }
 

@@ -159,8 +159,9 @@ func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	} else {
 		j.Schedule.Queued = slices.Delete(j.Schedule.Queued, 0, 1)
 	}
-	if entry, spoiled := t.spoiledInput(j, next.Wall); spoiled && next.Backfill && !only {
-		t.recordNotStarted(j, next.QueuedRun, entry) // stopChain has already withdrawn a queued run
+	// A queued run needs no such check, because stopChain has withdrawn it.
+	if run, spoiled := t.spoiledInput(j, next.Wall); spoiled && next.Backfill && !only {
+		stopBackfill(j, run.State, j.Schedule.After, run.ID)
 		return Result{}
 	}
 	res := t.startRun(j.Key, p)

@@ -97,11 +97,16 @@ func checkEarlierSteps(v *fsm.View, j *model.NamedJob, table recurring.Timetable
 	return nil
 }
 
-// checkInputOfRerun is checkEarlierSteps for a job, which need not be the run of a step.
+// checkInputOfRerun is checkEarlierSteps for a job, which need not be the run of a step. It accepts a time of which
+// the predecessor knows nothing, such as that of a step that a user has started without --for.
 func checkInputOfRerun(v *fsm.View, key model.JobKey, scheduledTime string) error {
 	j, ok := v.NamedJob(key)
 	due := model.Run{ScheduledTime: scheduledTime}.DueWall()
 	if !ok || j.Schedule == nil || j.Schedule.After == "" || due == 0 {
+		return nil
+	}
+	before := v.EarlierSteps(j)[0]
+	if _, listed := before.RunFor(due); !listed && !before.Schedule.IsQueued(due) {
 		return nil
 	}
 	table, err := recurring.NewTimetable(j)

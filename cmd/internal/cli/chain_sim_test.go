@@ -35,6 +35,8 @@ func TestSimChain_FailureRepairAndBackfill(t *testing.T) {
 		s.match("schedule run check --for 1999-12-22", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-22")
 		s.match("schedule run check --for 1999-12-21 --only --wait", 0)
 		s.match("rerun check", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-21.*--only")
+		s.match("schedule run check --wait", 0)
+		s.match("rerun check --wait", 0) // transform knows nothing of that time
 
 		s.match(submit+"transform --after ingest -- sleep 5", 0)
 		s.match("schedule run transform --for 1999-12-21 --wait", 0, "the chain continues with check")
