@@ -345,7 +345,8 @@ def logs(**chosen):
     props = {"spark.eventLog." + key: value for key, value in chosen.items()}
     with pyspark.SparkContext("local", conf=pyspark.SparkConf().setAll(props.items())) as sc:
         kept = {k: v for k, v in sc._conf.getAll() if "eventLog" in k or "plugins" in k}
-        del kept["spark.plugins.internal.conf.io.hearthd.spark.HearthPlugin.dir"]  # Spark itself stores what a plugin tells its executors
+        for key in "dir", "temp":  # Spark itself stores what a plugin tells its executors
+            del kept["spark.plugins.internal.conf.io.hearthd.spark.HearthPlugin." + key]
         assert kept == props, kept
         return [path.replace(sc.applicationId, "ID") for path in glob.glob(f".*-events/*{sc.applicationId}*")]
 os.mkdir(".own-events")

@@ -266,7 +266,7 @@ var intendedDifferences = []difference{
 	{"starts like `spark-submit`", `(PYTHONHASHSEED|OMP_NUM_THREADS|spark.(app.submitTime|submit.pyFiles|repl.local.jars)): <none>`},
 	{"writes an event log by default", `driver (property spark.plugins.defaultList|variable _HEARTH_EVENT_LOG_LIMIT): <none>|` +
 		`executor property spark.eventLog.\S+: <none>`},
-	{"serves its directory to executors", `executor property spark.plugins.(defaultList|internal.conf.io.hearthd.spark.HearthPlugin.dir): <none>`},
+	{"serves its directory to executors", `executor property spark.plugins.(defaultList|internal.conf.io.hearthd.spark.HearthPlugin.(dir|temp)): <none>`},
 	{"adds an entry to `spark.sql.extensions`", `executor property spark.sql.extensions: <none> -> "io.hearthd.spark.files.ProjectRules"$`},
 	{"The HTTP API's `env` also reaches executors", `^http-api: (\w+ property spark.executorEnv.|executor variable )(APP_ENV|HADOOP_CONF_DIR): <none>`},
 	{"The HTTP API's `env` also reaches executors", `^http-api: executor class path: "CONF/:JARS" -> "CONF/:JARS:TEMP/"$`}, // HADOOP_CONF_DIR
