@@ -163,7 +163,7 @@ func installOnOtherAddresses(t *testing.T, s e2e.SparkInstall) {
 			wantMatches(t, out, "(?s)reload worker.*has joined")
 			r.operate(t, "cluster", "login", dir)
 			r.awaitHealthy(t)
-			r.operate(t, "submit", "--wait", "--", "true")
+			r.operate(t, "submit", "--wait", "--private-dir", "--", "true")
 		})
 	}
 }

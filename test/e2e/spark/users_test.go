@@ -45,7 +45,7 @@ func TestSparkDeployment_UserComesAndGoes(t *testing.T) {
 		if !strings.Contains(out, "|  4|") {
 			t.Errorf("the cell has printed no table:\n%s", out)
 		}
-		asAnn("bash", "-euc", `hearth run echo ::: a b
+		asAnn("bash", "-euc", `hearth run --private-dir echo ::: a b
 			echo 'import pyspark; pyspark.SparkContext().stop()' >job.py
 			hearth spark submit --wait -c spark.ui.enabled=false -c spark.dynamicAllocation.enabled=true \
 				-c spark.driver.defaultJavaOptions="$JAVA_TOOL_OPTIONS" job.py`)
