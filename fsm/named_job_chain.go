@@ -198,9 +198,10 @@ func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
 		}
 		queued, isSuccessor := step.Schedule.IsQueued(run.DueWall()), step.Schedule.After == j.Key.Name
 		withdraws := queued && isSuccessor && mayHaveWritten(run)
-		stillRuns := (queued || runsFor(step, run.DueWall())) && skipped.DueCount == 0
-		notAsked := isSuccessor && run.Only
-		if (stillRuns || notAsked) && !withdraws {
+		hasRun := queued || runsFor(step, run.DueWall())
+		stillRuns, notAsked := hasRun && skipped.DueCount == 0, isSuccessor && run.Only
+		isSpared := stillRuns || notAsked
+		if isSpared && !withdraws {
 			continue
 		}
 		webhook := step.Notify

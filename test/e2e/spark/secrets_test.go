@@ -113,7 +113,8 @@ spark.table("shop.public.orders").toDF("n").select(udf(lambda n: n + len(os.envi
 		r.operate(t, "operator", "snapshot", "save", out+"/backup.snap")
 		r.operate(t, "operator", "snapshot", "restore", "--yes", out+"/backup.snap") // makes the masters write snapshots
 		r.await(t, "only the output of the driver that printed it has the value", func() string {
-			return r.exposed(t, dbNeedle, `/driver-[0-9]+-0001/(1/(std(out|err)|\.hearth-(withheld-error|no-exception))|1-[^/]+\.std(out|err)\.gz)$`) // also in the log archive
+			// The second form is in the log archive.
+			return r.exposed(t, dbNeedle, `/driver-[0-9]+-0001/(1/(std(out|err)|\.hearth-(withheld-error|no-exception))|1-[^/]+\.std(out|err)\.gz)$`)
 		})
 		names := r.exposed(t, "shop-db", "^$") + r.exposed(t, "shop.motto", "^$")
 		for _, place := range []string{"raft.db", "/snapshots/", "backup.snap", out + "/.*" + app[1], "a daemon's log"} {
