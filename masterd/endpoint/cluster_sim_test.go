@@ -97,9 +97,6 @@ func TestSimStaleness_RestartedStandbyReportsCatchingUp(t *testing.T) {
 		standby := c.Masters(leader)[0]
 		c.StopMaster(standby)
 		c.SubmitWithin(10*time.Second, testcluster.Sleepers("missed", 1), leader)
-		// A request that the leader has sent before that commit must not reach the restarted standby, which already has
-		// the commit index of that request.
-		time.Sleep(time.Second)
 		c.Tune = func(_ string, _ *masterd.Config, d *masterd.Deps) {
 			d.Disk = func(string) error { time.Sleep(time.Second); return nil }
 		}
