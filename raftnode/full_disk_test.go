@@ -150,6 +150,20 @@ func TestSpaceGuard_RefusesSnapshotThatDoesNotFit(t *testing.T) {
 	}
 }
 
+func TestSpaceGuard_IgnoresTheCommitIndexOfARedialedAppend(t *testing.T) {
+	t.Parallel()
+	g := &spaceGuard{}
+	for range 2 {
+		g.fallBehind()
+		// A heartbeat, the append that was built during the outage, and a fresh one.
+		for _, step := range []struct{ commit, want uint64 }{{0, 0}, {9, 0}, {500, 500}} {
+			if err := g.admit(&raft.AppendEntriesRequest{LeaderCommitIndex: step.commit}); err != nil || g.leaderCommit != step.want {
+				t.Fatalf("after commit index %d: got %v and the target %d, want %d", step.commit, err, g.leaderCommit, step.want)
+			}
+		}
+	}
+}
+
 func TestOpen_FullDisk(t *testing.T) {
 	n, _, err := openLoopback(t, Config{ID: "m1", DataDir: t.TempDir()}, func(d *Deps) {
 		d.Disk = func(string) error { return syscall.ENOSPC }

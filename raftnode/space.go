@@ -33,6 +33,9 @@ type spaceGuard struct {
 	behind       bool
 	wasFull      bool // behind was set by a full disk
 	leaderCommit uint64
+	// appended is set by the first append since then, whose commit index does not count: the leader may have built it
+	// up to transport.RPCTimeout earlier, and redialed since. Raft sends the next append even if it is idle.
+	appended bool
 }
 
 // record takes the node out of Raft if err is caused by a full disk, and reports whether it is.
@@ -46,7 +49,8 @@ func (g *spaceGuard) record(err error, extra int64) bool {
 		g.freed = make(chan struct{})
 	}
 	g.full = fmt.Errorf("disk is full: %w; free space there and this master rejoins by itself", err)
-	g.extra, g.behind, g.wasFull, g.leaderCommit = max(g.extra, extra), true, true, 0
+	g.extra, g.wasFull = max(g.extra, extra), true
+	g.behind, g.leaderCommit, g.appended = true, 0, false
 	return true
 }
 
@@ -54,7 +58,7 @@ func (g *spaceGuard) record(err error, extra int64) bool {
 func (g *spaceGuard) fallBehind() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.behind, g.leaderCommit = true, 0
+	g.behind, g.leaderCommit, g.appended = true, 0, false
 }
 
 // admit is the transport's gate.
@@ -64,8 +68,12 @@ func (g *spaceGuard) admit(incoming any) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if req, ok := incoming.(*raft.AppendEntriesRequest); ok && g.full == nil {
-		g.leaderCommit = max(g.leaderCommit, req.LeaderCommitIndex)
+	req, ok := incoming.(*raft.AppendEntriesRequest)
+	if ok && g.full == nil && req.LeaderCommitIndex > 0 { // a heartbeat has no commit index
+		if g.appended {
+			g.leaderCommit = max(g.leaderCommit, req.LeaderCommitIndex)
+		}
+		g.appended = true
 	}
 	return g.full
 }
