@@ -97,13 +97,13 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	n.trans = transport.New(deps.Stream, cfg.ID, deps.Identity, deps.Resolve, log)
 	space := &n.watchdog.space
 	space.dir, space.closing = cfg.DataDir, n.closing
-	space.fallBehind()
 	space.check(deps.Disk)
 	n.trans.SetGate(space.admit)
 	n.trans.OnUncommittedSnapshot(n.fail)
 	if err := n.startRaft(); err != nil {
 		return nil, errors.Join(err, n.trans.Close(), st.Close())
 	}
+	space.fallBehind() // only now, because an append may have aged while Raft restored its snapshot
 	close(n.started)
 	n.replica = failover.NewReplica(cfg.ID, n.raft, n.state.members.Load)
 	n.trans.Attach(n.raft, n.replica.AllowTransfer)

@@ -248,7 +248,7 @@ func (t *Transport) deliver(rpc raft.RPC, recheck <-chan time.Time) {
 		case <-t.done:
 			return
 		case <-recheck:
-			if t.refuse(rpc) {
+			if t.admit(nil) != nil && t.refuse(rpc) { // an open gate must see a request only once
 				return
 			}
 		}
