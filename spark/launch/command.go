@@ -20,11 +20,14 @@ const secretVar = "_SPARK_AUTH_SECRET" //nolint:gosec // the name of a variable
 // localDirsVar lists the directories for shuffle and spill files. Drivers read it too.
 const localDirsVar = "SPARK_EXECUTOR_DIRS"
 
-// migrationOptions make a drained or preempted executor move its blocks to its peers and exit once it
-// is idle. The executor overlays them with its driver's settings, so an application can turn them off.
-// With the default interval, it would notice only after 30 s that its blocks have moved.
-func migrationOptions() []string {
+// executorDefaults are Hearth's defaults for Spark's properties. The executor overlays them with its driver's
+// settings, so an application can change them.
+func executorDefaults() []string {
 	return []string{
+		// The agent's jar, which has this class, is on the class path.
+		"-Dspark.io.compression.codec=" + jvm.FlushingCodec,
+		// A drained or preempted executor moves its blocks to its peers, and exits once it is idle. With the default
+		// interval, it would notice only after 30 s that its blocks have moved.
 		"-Dspark.decommission.enabled=true",
 		"-Dspark.storage.decommission.enabled=true",
 		"-Dspark.storage.decommission.rddBlocks.enabled=true",
@@ -121,7 +124,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		stock: sparkconf.HasStockVar(o.Spec.Command.Env),
 	}
 	if !j.stock {
-		j.defaults = migrationOptions()
+		j.defaults = executorDefaults()
 	}
 	j.findSentFiles(&o.Spec)
 	j.features = []jvm.Feature{jvm.Codecs, jvm.Files}

@@ -184,6 +184,7 @@ func TestProcess_Executor(t *testing.T) {
 	diff(t, "process", got, Process{
 		Inputs: []string{"/x.jar", "/lib"},
 		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-agent.jar=guard,codecs,files -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
+			"-Dspark.io.compression.codec=io.hearthd.spark.shuffle.FlushingLz4Codec " +
 			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +
 			"-Dspark.storage.decommission.replicationReattemptInterval=1s " +
@@ -218,7 +219,7 @@ func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := slices.Concat(tempOptions("/t"), migrationOptions(), []string{"-Da=b c", "-Dd", "-cp"}) // the last value of a property counts
+	want := slices.Concat(tempOptions("/t"), executorDefaults(), []string{"-Da=b c", "-Dd", "-cp"}) // the last value of a property counts
 	diff(t, "options", p.Argv[2:2+len(want)], want)
 }
 
@@ -245,7 +246,7 @@ func TestProcess_UsesClassCacheOnlyWhereItMatches(t *testing.T) {
 		o := &wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
 		p, err := testInstallation().Process(o, Node{}, Paths{ClassCache: "/a.jsa", Open: os.Open})
-		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[2+len(tempOptions(""))+len(migrationOptions()):], " "), c.want) {
+		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[2+len(tempOptions(""))+len(executorDefaults()):], " "), c.want) {
 			t.Errorf("%s: got %q, %v; want options that start with %q", name, p.Argv, err, c.want)
 		}
 	}

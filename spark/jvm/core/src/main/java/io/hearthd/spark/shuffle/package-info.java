@@ -1,2 +1,5 @@
-/** Runs Spark's external shuffle service for users who do not trust each other. */
+/**
+ * Runs Spark's external shuffle service for users who do not trust each other, and keeps a full
+ * disk from truncating shuffle files.
+ */
 package io.hearthd.spark.shuffle;
