@@ -197,7 +197,7 @@ func (r *scheduleRig) submitStep(name, after string) {
 }
 
 // The clocks skip the chain's time on 28 March.
-func TestChain_MonthOfFaultsRunsEachStepOnceAndInOrder(t *testing.T) {
+func TestSimChain_MonthOfFaultsRunsEachStepOnceAndInOrder(t *testing.T) {
 	total := map[string]int{}
 	for seed := range int64(testtier.Size(3, 40)) {
 		withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {

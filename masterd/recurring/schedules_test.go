@@ -127,7 +127,7 @@ func (r *scheduleRig) apply(cmd *replogv1.Command) fsm.Result {
 
 // checkRunsOnce fails every test in which a due time starts a second job.
 func (r *scheduleRig) checkRunsOnce(run *replogv1.RunSchedule, res fsm.Result) {
-	if run.GetDueWall() == 0 || res.Job == "" { // TestChain_MonthOfFaults counts the other runs
+	if run.GetDueWall() == 0 || res.Job == "" { // TestSimChain_MonthOfFaults counts the other runs
 		return
 	}
 	key := run.GetKey().GetName() + " at " + model.RFC3339(run.GetDueWall())
