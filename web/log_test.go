@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,10 +91,13 @@ func TestLogs_FollowWaitsForExecutor(t *testing.T) {
 // countingGate admits a number of checks.
 type countingGate struct {
 	tokenGate
+	mu   sync.Mutex // a stream checks from two goroutines
 	left int
 }
 
 func (g *countingGate) Admit(*http.Request, string) (api.Reader, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if g.left--; g.left < 0 {
 		return api.Reader{}, model.ErrUnauthenticated
 	}
