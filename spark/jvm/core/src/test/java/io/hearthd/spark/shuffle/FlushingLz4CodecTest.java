@@ -40,8 +40,11 @@ class FlushingLz4CodecTest {
     out.flush();
 
     byte[] read = new byte[rows.length];
-    ByteArrayInputStream in = new ByteArrayInputStream(file.toByteArray());
-    new DataInputStream(new LZ4CompressionCodec(conf).compressedInputStream(in)).readFully(read);
+    ByteArrayInputStream stored = new ByteArrayInputStream(file.toByteArray());
+    LZ4CompressionCodec stock = new LZ4CompressionCodec(conf);
+    try (DataInputStream in = new DataInputStream(stock.compressedInputStream(stored))) {
+      in.readFully(read);
+    }
     assertArrayEquals(rows, read);
   }
 }
