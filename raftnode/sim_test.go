@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"math/rand"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -29,6 +32,29 @@ func TestSimCluster_SurvivesLeaderCrash(t *testing.T) {
 		}
 		r.start(old)
 		r.converge()
+	})
+}
+
+func TestSimCluster_RestartedFollowerCatchesUpUntilItHasReplayedItsLog(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newRig(t, seed, 3, nil)
+		defer r.stop()
+		batch := raft.DefaultConfig().MaxAppendEntries
+		for i := range 3 * batch {
+			r.propose(fmt.Sprint(i))
+		}
+		r.converge()
+		lead := r.leader()
+		follower := r.members[(slices.Index(r.members, lead)+1)%3]
+		r.crash(follower)
+		r.deps = func(_ *member, d *Deps) {
+			d.OnApplied = func(uint64, []fsm.Change) { time.Sleep(50 * time.Millisecond) }
+		}
+		r.start(follower)
+		eventually(t, "the follower catches up", time.Minute, func() bool { return !follower.node.CatchingUp() })
+		if left := lead.node.AppliedIndex() - follower.node.AppliedIndex(); left > uint64(batch) {
+			t.Errorf("got %d entries left to apply, want at most one batch of %d", left, batch)
+		}
 	})
 }
 

@@ -153,13 +153,19 @@ func (n *Node) CatchingUp() bool {
 	g := &n.watchdog.space
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.full != nil {
+	if g.full != nil || !g.behind {
 		return g.behind
 	}
 	leads := n.raft.State() == raft.Leader
-	caughtUp := g.leaderCommit > 0 && n.raft.AppliedIndex() >= g.leaderCommit
-	if leads || caughtUp {
+	if leads || n.hasReached(g.leaderCommit) {
 		g.behind, g.wasFull = false, false
 	}
 	return g.behind
+}
+
+// hasReached reports whether the FSM has applied a commit index other than 0, or is in the last batch before it.
+// Raft counts an entry as applied once it is in the FSM's queue, which holds thousands. Node.AppliedIndex cannot
+// serve here, because it counts only commands, and an idle cluster's last entry may be none.
+func (n *Node) hasReached(commit uint64) bool {
+	return commit > 0 && n.raft.AppliedIndex() >= commit && n.raft.Stats()["fsm_pending"] == "0"
 }
