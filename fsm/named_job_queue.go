@@ -17,7 +17,7 @@ const causeQueueFull model.Rejection = "QUEUE_FULL"
 // enqueue lets a due time wait for a writable schedule, or records why it will not run.
 func (t *tx) enqueue(j *model.NamedJob, q model.QueuedRun) {
 	s := j.Schedule
-	switch i := queuedIndex(s, q.Wall); {
+	switch i := s.QueuedIndex(q.Wall); {
 	case i >= 0: // one run serves both, and it is the regular one if either is
 		s.Queued[i].Scheduled = s.Queued[i].Scheduled || q.Scheduled
 	case s.Paused:
@@ -81,15 +81,10 @@ func (t *tx) markRun(key model.JobKey, id model.JobID, late, only bool) {
 
 // replaceQueued lets an entry take the place of a writable schedule's queued run for the same time, if there is one.
 func replaceQueued(s *model.Schedule, entry *model.Run) {
-	if i := queuedIndex(s, entry.DueWall()); i >= 0 {
+	if i := s.QueuedIndex(entry.DueWall()); i >= 0 {
 		setDue(entry, s.Queued[i])
 		s.Queued = slices.Delete(s.Queued, i, i+1)
 	}
-}
-
-// queuedIndex returns the position of a due time in Schedule.Queued, or -1.
-func queuedIndex(s *model.Schedule, wall int64) int {
-	return slices.IndexFunc(s.Queued, func(q model.QueuedRun) bool { return q.Wall == wall })
 }
 
 // setDue makes an entry that of a regular due time, if q is one.

@@ -81,8 +81,11 @@ func (j *NamedJob) RunFor(wall int64) (Run, bool) {
 }
 
 // IsQueued reports whether a due time waits in Queued.
-func (s *Schedule) IsQueued(wall int64) bool {
-	return slices.ContainsFunc(s.Queued, func(q QueuedRun) bool { return q.Wall == wall })
+func (s *Schedule) IsQueued(wall int64) bool { return s.QueuedIndex(wall) >= 0 }
+
+// QueuedIndex returns the position of a due time in Queued, or -1.
+func (s *Schedule) QueuedIndex(wall int64) int {
+	return slices.IndexFunc(s.Queued, func(q QueuedRun) bool { return q.Wall == wall })
 }
 
 // DriverTokenFix ends the refusal of a request that a cluster-mode driver has made with its own credential. Such a
