@@ -19,9 +19,6 @@ const (
 	Training       = "io.hearthd.spark.startup.Training"
 )
 
-// FlushingCodec is the compression codec in [Jar] with which a full disk cannot truncate a shuffle file unnoticed.
-const FlushingCodec = "io.hearthd.spark.shuffle.FlushingLz4Codec"
-
 // Jar returns AgentJar as a file for a working directory.
 func Jar() model.File { return model.File{Name: AgentJarName, Mode: 0o600, Data: AgentJar()} }
 

@@ -22,7 +22,7 @@ func TestFiles_AreEmbedded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, class := range []string{Driver, ConnectServer, HistoryUI, ShuffleService, SQLFile, Training, FlushingCodec} {
+	for _, class := range []string{Driver, ConnectServer, HistoryUI, ShuffleService, SQLFile, Training} {
 		if _, err := fs.Stat(jar, strings.ReplaceAll(class, ".", "/")+".class"); err != nil {
 			t.Error(err)
 		}

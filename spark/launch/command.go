@@ -24,8 +24,6 @@ const localDirsVar = "SPARK_EXECUTOR_DIRS"
 // settings, so an application can change them.
 func executorDefaults() []string {
 	return []string{
-		// The agent's jar, which has this class, is on the class path.
-		"-Dspark.io.compression.codec=" + jvm.FlushingCodec,
 		// A drained or preempted executor moves its blocks to its peers, and exits once it is idle. With the default
 		// interval, it would notice only after 30 s that its blocks have moved.
 		"-Dspark.decommission.enabled=true",
@@ -127,7 +125,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		j.defaults = executorDefaults()
 	}
 	j.findSentFiles(&o.Spec)
-	j.features = []jvm.Feature{jvm.Codecs, jvm.Files}
+	j.features = []jvm.Feature{jvm.Codecs, jvm.Files, jvm.Flush}
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	secret := node.SecretOf(o)
 	if secret != "" {

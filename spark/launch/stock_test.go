@@ -83,7 +83,7 @@ func TestStock_WorkerDefaultWithdrawsTheLeadersChoices(t *testing.T) {
 }
 
 func TestProcess_FileHooksInBothDeployModes(t *testing.T) {
-	for driver, want := range map[model.JobID]string{"": "codecs,files", "driver-1": "codecs,files"} {
+	for driver, want := range map[model.JobID]string{"": "codecs,files,flush", "driver-1": "codecs,files,flush"} {
 		p, err := testInstallation().Process(executorRequest(driver), Node{}, testPaths())
 		if err != nil {
 			t.Fatal(err)

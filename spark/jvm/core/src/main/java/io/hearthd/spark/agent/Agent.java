@@ -35,8 +35,13 @@ public final class Agent {
     if (has("guard")) {
       guardPorts(jvm);
     }
-    if (has("files") && TestedSeries.includes(TestedSeries.installedVersion())) {
+    if (has("files") && isTested()) {
       hookFiles(jvm);
+    }
+    if (has("flush") && isTested()) {
+      // The executor overlays this with its driver's settings, so a job can name another codec.
+      System.getProperties()
+          .putIfAbsent("spark.io.compression.codec", "io.hearthd.spark.shuffle.FlushingLz4Codec");
     }
     if (has("codecs")) {
       Codecs.load();
@@ -45,6 +50,10 @@ public final class Agent {
       // A properties file could name the plugin too, but would then fail a JVM without this jar.
       System.setProperty(Plugins.PROPERTY, "io.hearthd.spark.HearthPlugin");
     }
+  }
+
+  private static boolean isTested() {
+    return TestedSeries.includes(TestedSeries.installedVersion());
   }
 
   private static boolean seesSpark() {
