@@ -22,7 +22,7 @@ const (
 	// Spark fetches inputs into the executor's own. It also refuses to create files that the driver would not find.
 	Files Feature = "files"
 	// Flush makes an executor's default codec one with which a full disk cannot truncate a shuffle file unnoticed.
-	// An untested release keeps Spark's own codec.
+	// An untested release keeps Spark's own codec if it cannot read what that one writes.
 	Flush Feature = "flush"
 	// Disks makes a client-mode driver refuse to write a dataset to a disk that its executors do not share. A
 	// cluster-mode driver always does that.

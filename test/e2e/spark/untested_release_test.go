@@ -54,8 +54,8 @@ func TestSparkJava_PluginAcceptsTheTestedReleases(t *testing.T) {
 	})
 }
 
-// Hearth's codec extends Spark's, so a release that changes that class would fail every job.
-func TestSparkJava_OnlyTestedReleasesGetTheFlushingCodec(t *testing.T) {
+// Hearth's codec extends Spark's, so a release that changes that class would otherwise fail every job.
+func TestSparkJava_ExecutorsGetTheFlushingCodecWhereItWorks(t *testing.T) {
 	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
 		codec := func(patch string, options ...string) string {
 			args := append(options, jvm.AgentOption(agentJar(t), jvm.Flush), janino, e2e.SparkTestdata(t, "Codec.java"), "Codec")
@@ -63,7 +63,9 @@ func TestSparkJava_OnlyTestedReleasesGetTheFlushingCodec(t *testing.T) {
 		}
 		untested := patchSpark(t, s, "spark-version-info.properties", "version="+s.Version, "version=9.9.0")
 		wantMatches(t, codec(""), "FlushingLz4Codec wrote: rows")
-		wantMatches(t, codec(untested), "LZ4CompressionCodec wrote: rows")
+		wantMatches(t, codec(untested), "FlushingLz4Codec wrote: rows")
+		otherSeed := patchSpark(t, s, "org/apache/spark/io/LZ4CompressionCodec.class", "\x97\x47\xb2\x8c", "\x97\x47\xb2\x8d")
+		wantMatches(t, codec(untested+":"+otherSeed), "WARNING: .* keeps its own codec", "LZ4CompressionCodec wrote: rows")
 		wantMatches(t, codec("", "-Dspark.io.compression.codec=lz4"), "LZ4CompressionCodec wrote: rows")
 	})
 }
@@ -105,7 +107,8 @@ print("conf:", sc._jsc.sc().conf().getClass().getName(), sc.getConf().get("spark
 print("event log:", sc._jsc.sc().eventLogger().isDefined())
 `)
 		patch := patchSpark(t, s, "spark-version-info.properties", "version="+s.Version, "version=9.9.0")
-		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "--driver-class-path", patch, script)
+		job := e2e.StartLogged(t, "app.py", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow", "--driver-class-path", patch,
+			"--conf", "spark.executor.extraClassPath="+patch, script)
 		wantMatches(t, job.Succeed(t), "WARNING: .* not been tested with Spark 9.9.0", "sum: 3", "conf: org.apache.spark.SparkConf None",
 			"event log: False")
 	})

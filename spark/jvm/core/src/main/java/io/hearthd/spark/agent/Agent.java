@@ -4,6 +4,7 @@ import io.hearthd.spark.Plugins;
 import io.hearthd.spark.TestedSeries;
 import io.hearthd.spark.files.FileHooks;
 import io.hearthd.spark.guard.GuardInstaller;
+import io.hearthd.spark.shuffle.FlushingLz4Codec;
 import java.lang.instrument.Instrumentation;
 import java.util.Arrays;
 import java.util.Collections;
@@ -38,7 +39,7 @@ public final class Agent {
     if (has("files") && isTested()) {
       hookFiles(jvm);
     }
-    if (has("flush") && isTested()) {
+    if (has("flush") && (isTested() || codecWorks())) {
       // The executor overlays this with its driver's settings, so a job can name another codec.
       System.getProperties()
           .putIfAbsent("spark.io.compression.codec", "io.hearthd.spark.shuffle.FlushingLz4Codec");
@@ -54,6 +55,19 @@ public final class Agent {
 
   private static boolean isTested() {
     return TestedSeries.includes(TestedSeries.installedVersion());
+  }
+
+  private static boolean codecWorks() {
+    try {
+      FlushingLz4Codec.checkRoundTrip();
+      return true;
+    } catch (Throwable e) { // also a LinkageError
+      System.err.println(
+          "WARNING: Hearth: this Spark release keeps its own codec, with which a full disk may drop"
+              + " rows from a shuffle: "
+              + e);
+      return false;
+    }
   }
 
   private static boolean seesSpark() {

@@ -1,5 +1,8 @@
 package io.hearthd.spark.shuffle;
 
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
 import java.io.OutputStream;
 import net.jpountz.lz4.LZ4BlockOutputStream;
 import net.jpountz.lz4.LZ4Factory;
@@ -28,6 +31,18 @@ public final class FlushingLz4Codec extends LZ4CompressionCodec {
   public FlushingLz4Codec(SparkConf conf) {
     super(conf);
     blockSize = (int) conf.getSizeAsBytes("spark.io.compression.lz4.blockSize", "32k");
+  }
+
+  /** Throws if this release of Spark cannot read what the codec writes. */
+  public static void checkRoundTrip() throws IOException {
+    FlushingLz4Codec codec = new FlushingLz4Codec(new SparkConf(false));
+    ByteArrayOutputStream file = new ByteArrayOutputStream();
+    try (OutputStream out = codec.compressedOutputStream(file)) {
+      out.write(1);
+    }
+    if (codec.compressedInputStream(new ByteArrayInputStream(file.toByteArray())).read() != 1) {
+      throw new IOException("its LZ4 format has changed");
+    }
   }
 
   @Override
