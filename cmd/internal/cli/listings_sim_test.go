@@ -73,7 +73,8 @@ func TestSimListings_FitAndHaveAllFormats(t *testing.T) {
 			"group list": longGroup, "webhook list": longWebhook, "spark connect list": longUser, "settings get": longSetting, "operator ca show": longPath,
 			"operator audit": "create submitter token", "cluster list": longQueue,
 		}
-		milliseconds := regexp.MustCompile(`\d\d:\d\d\.\d|\b\d{12,13}\s|\d\.\d{3}s`)
+		// Twelve digits after a hyphen are a random ID without letters, such as token-061284879085.
+		milliseconds := regexp.MustCompile(`\d\d:\d\d\.\d|(^|[^-\w])\d{12,13}\s|\d\.\d{3}s`)
 		for _, cmd := range listings() {
 			command := strings.TrimPrefix(cmd.CommandPath(), "hearth ")
 			if variants[command] == nil {
