@@ -19,6 +19,8 @@ public class Codec {
     out.close();
     InputStream in = new ByteArrayInputStream(file.toByteArray());
     in = new LZ4CompressionCodec(conf).compressedInputStream(in);
-    System.out.println(codec.getClass().getName() + " wrote: " + new DataInputStream(in).readUTF());
+    DataInputStream data = new DataInputStream(in);
+    System.out.println(codec.getClass().getName() + " wrote: " + data.readUTF());
+    data.close();
   }
 }
