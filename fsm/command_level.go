@@ -18,11 +18,13 @@ const (
 	FeatureLevel2 = 2
 	// FeatureLevel3 enables chains, backfills and the grant model.AccessRun.
 	FeatureLevel3 = 3
+	// FeatureLevel4 enables the commands and fields that minLevel lists for it.
+	FeatureLevel4 = 4
 )
 
 // MaxFeatureLevel is the highest level that this version supports. Tests of the upgrade mechanism
 // increment it before they start any master. The extra level enables nothing.
-var MaxFeatureLevel uint32 = FeatureLevel3 //nolint:gochecknoglobals // constant outside of tests
+var MaxFeatureLevel uint32 = FeatureLevel4 //nolint:gochecknoglobals // constant outside of tests
 
 // minLevel returns the feature level that a command needs. Every command kind and command field
 // that is added after level 1 must have a case here.
