@@ -116,6 +116,7 @@ To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 	usageArgs(root)
 	acceptSynonyms(root)
 	cmdutil.UseTypedValues(root)
+	refuseRepeats(root, singleFlags())
 	return root
 }
 
