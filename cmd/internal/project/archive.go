@@ -123,7 +123,7 @@ func (w *zipWriter) addFrom(source fs.FS, sourceName, name string) error {
 		return err
 	}
 	mode := 0o600 | info.Mode()&0o100
-	if path.Ext(name) != ".ipynb" {
+	if !IsNotebook(name) {
 		return w.add(name, mode, in)
 	}
 	if info.Size() > MaxNotebookBytes {
@@ -133,7 +133,11 @@ func (w *zipWriter) addFrom(source fs.FS, sourceName, name string) error {
 	if err != nil {
 		return err
 	}
-	return w.addText(name, mode, string(WithoutOutputs(notebook)))
+	cleared, ok := WithoutOutputs(notebook)
+	if !ok { // a wheel's copy of a file that Rules.MarkBrokenNotebooks has reported
+		return nil
+	}
+	return w.addText(name, mode, string(cleared))
 }
 
 func (w *zipWriter) addText(name string, mode fs.FileMode, text string) error {

@@ -25,7 +25,7 @@ func (a *Archive) leftOutNames() (names []string) {
 		}
 		names = append(names, name)
 	}
-	queue := a.Listing.LeftOut(Ignored, Excluded, OutsideLink, Unreadable)
+	queue := a.Listing.LeftOut(Ignored, Excluded, OutsideLink, Unreadable, BadNotebook)
 	room := maxLeftOutEntries
 	for i := 0; i < len(queue); i++ { // breadth first, so that one deep tree does not hide the others
 		name := queue[i]

@@ -206,7 +206,7 @@ func canRead(location string, info fs.FileInfo) bool {
 // isOptionalData reports whether an entry is a file that is sent only while it and its directory are small. A notebook
 // is sent without the outputs that make it large.
 func (r *Rules) isOptionalData(e Entry) bool {
-	isProgram := isCode(e.Name) || path.Ext(e.Name) == ".ipynb"
+	isProgram := isCode(e.Name) || IsNotebook(e.Name)
 	return e.LeftOut == "" && !e.IsDir() && !isProgram && !r.isIncluded(e.Name)
 }
 

@@ -2,7 +2,6 @@ package project
 
 import (
 	_ "embed" // for go:embed
-	"encoding/json"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -19,67 +18,6 @@ var runner []byte
 // Runner returns the script with which spark-submit runs a module or a notebook. Its arguments are "-m MODULE ARG..."
 // or the notebook's path.
 func Runner() model.File { return model.File{Name: ".hearth-run.py", Mode: 0o600, Data: runner} }
-
-// NotebookRequirements are the libraries that Runner needs for a notebook.
-const NotebookRequirements = "nbclient>=0.7\nipykernel>=6"
-
-// MaxNotebookBytes leaves room for the saved outputs, which are not sent.
-const MaxNotebookBytes = 256 << 20
-
-// CheckNotebook fails unless a file is a Jupyter notebook with Python code. It returns that code.
-func CheckNotebook(location string) (code string, err error) {
-	text, err := usertext.ReadFile(location, MaxNotebookBytes)
-	if err != nil {
-		return "", err
-	}
-	var notebook struct {
-		Metadata struct{ Kernelspec struct{ Language string } }
-		Cells    []struct {
-			Type   string          `json:"cell_type"`
-			Source json.RawMessage // a text, or a list of lines
-		}
-	}
-	if err := json.Unmarshal([]byte(text), &notebook); err != nil {
-		return "", fmt.Errorf("%s is not a Jupyter notebook (%w); open and save it in Jupyter", location, err)
-	}
-	if language := notebook.Metadata.Kernelspec.Language; language != "" && !strings.EqualFold(language, "python") {
-		return "", fmt.Errorf("%s is a notebook for %q, but only Python notebooks can run as jobs", location, language)
-	}
-	var all strings.Builder
-	for _, cell := range notebook.Cells {
-		lines := []string{""}
-		if json.Unmarshal(cell.Source, &lines[0]) != nil {
-			_ = json.Unmarshal(cell.Source, &lines) // nbformat reports anything else
-		}
-		if cell.Type == "code" {
-			all.WriteString(strings.Join(lines, "") + "\n")
-		}
-	}
-	code = all.String()
-	if strings.TrimSpace(code) == "" {
-		return "", fmt.Errorf("%s has no code to run; save the notebook first", location)
-	}
-	return code, nil
-}
-
-// WithoutOutputs removes the saved results from a notebook, because they often hold private data and tokens. It
-// returns anything else unchanged.
-func WithoutOutputs(data []byte) []byte {
-	var notebook map[string]any
-	if json.Unmarshal([]byte(usertext.Lenient(data)), &notebook) != nil {
-		return data
-	}
-	metadata, _ := notebook["metadata"].(map[string]any)
-	delete(metadata, "widgets")
-	cells, _ := notebook["cells"].([]any)
-	for _, entry := range cells {
-		if cell, ok := entry.(map[string]any); ok && cell["cell_type"] == "code" {
-			cell["outputs"], cell["execution_count"] = []any{}, nil
-		}
-	}
-	cleared, _ := json.Marshal(notebook) // it came from JSON
-	return cleared
-}
 
 var moduleName = regexp.MustCompile(`^[\pL\d_-]+(\.[\pL\d_-]+)*$`)
 

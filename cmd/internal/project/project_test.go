@@ -181,7 +181,8 @@ func TestNotebook_IsReadInAnyUnicodeEncoding(t *testing.T) {
 			t.Errorf("%s: got %q, %v", name, code, err)
 		}
 		data, _ := os.ReadFile(name)
-		if got, want := WithoutOutputs(data), `{"cells":[{"cell_type":"code","execution_count":null,"outputs":[],"source":"ü()"}]}`; string(got) != want {
+		got, _ := WithoutOutputs(data)
+		if want := `{"cells":[{"cell_type":"code","execution_count":null,"outputs":[],"source":"ü()"}]}`; string(got) != want {
 			t.Errorf("%s: got %q, want %s", name, got, want)
 		}
 	}

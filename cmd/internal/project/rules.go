@@ -35,6 +35,7 @@ const (
 	InLargeDir  Reason = "its directory has too much data"
 	OutsideLink Reason = "a link out of the project"
 	Unreadable  Reason = "not a readable file"
+	BadNotebook Reason = "not a valid notebook, so its saved outputs cannot be removed"
 	BadName     Reason = "a name that a job's directory cannot have"
 )
 
@@ -42,7 +43,7 @@ const (
 const (
 	toolStatePatterns = `.git .hg .svn .jj .venv .tox .nox .pixi .direnv __pycache__ *.pyc *.egg-info .ipynb_checkpoints
 		node_modules .terraform .idea .vscode .ds_store *.swp metastore_db derby.log spark-warehouse
-		.dvc uv.toml pip.conf
+		.dvc uv.toml pip.conf *.ipynb.orig *.ipynb.bak *.ipynb~
 		*.hearth-agent.jar *.hearth-project.zip`
 	credentialPatterns = `*.env .env.* .env-* .env_* .envrc !.env.example !.env.sample !.env.template
 		.ssh .aws .azure .gnupg .kube .docker .netrc .pgpass .my.cnf .pypirc .npmrc .git-credentials .databrickscfg
@@ -273,7 +274,7 @@ func isEnvironmentOrCache(dir string) bool {
 }
 
 func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool {
-	isProgram := isCode(info.Name()) || path.Ext(info.Name()) == ".ipynb"
+	isProgram := isCode(info.Name()) || IsNotebook(info.Name())
 	const maxBytesPerLetter = 4 // a line break in UTF-16
 	if isProgram || !info.Mode().IsRegular() || info.Size() > maxBytesPerLetter*maxCredentialBytes {
 		return false

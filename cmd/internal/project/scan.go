@@ -183,7 +183,7 @@ func (s *scanner) list(dir scannedDir) (children map[string]string, subdirs []sc
 // notebooks all the time.
 func (s *scanner) skips(name, location string, isDir bool) bool {
 	isHidden := strings.HasPrefix(path.Base(name), ".")
-	return s.unwatched[name] || isHidden || path.Ext(name) == ".ipynb" || isToolState(s.toolState, location, isDir)
+	return s.unwatched[name] || isHidden || IsNotebook(name) || isToolState(s.toolState, location, isDir)
 }
 
 // checksumOf returns false for anything but a small, readable, regular file.

@@ -57,7 +57,7 @@ func (f *sparkFlags) chooseResource(
 		req.Resource = application
 	case f.Python.ScriptInProject != "":
 		req.Resource = "./" + f.Python.ScriptInProject
-	case submit.IsNotebook(application):
+	case project.IsNotebook(application):
 		req.Resource = f.ship("application", f.copyWithoutOutputs(application, ps), ps)
 	default:
 		ps.Add(checkRunnable(application))
@@ -74,7 +74,7 @@ func (f *sparkFlags) chooseResource(
 		}
 		return string(text)
 	}
-	if !submit.IsNotebook(application) {
+	if !project.IsNotebook(application) {
 		return ""
 	}
 	code, err := project.CheckNotebook(f.Python.Script)
@@ -100,7 +100,8 @@ func (f *sparkFlags) copyWithoutOutputs(notebook string, ps *submit.Problems) st
 		return notebook
 	}
 	cleared := filepath.Join(dir, filepath.Base(notebook))
-	ps.Add(os.WriteFile(cleared, project.WithoutOutputs(data), 0o600))
+	data, _ = project.WithoutOutputs(data) // likewise
+	ps.Add(os.WriteFile(cleared, data, 0o600))
 	return cleared
 }
 

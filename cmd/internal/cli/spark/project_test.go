@@ -1,6 +1,8 @@
 package spark
 
 import (
+	"archive/zip"
+	"io/fs"
 	"strings"
 	"testing"
 
@@ -47,6 +49,33 @@ func TestSparkSubmit_SendsALoneNotebookWithoutItsOutputs(t *testing.T) {
 	f, _, _ := parseSpark(t, "ok.ipynb")
 	if got := string(f.Local.Inline[0].Data); !strings.Contains(got, "%pip") || strings.Contains(got, "salaries") {
 		t.Errorf("got %s, want only the code", got)
+	}
+}
+
+func TestSparkSubmit_ProjectHasNoSavedOutputs(t *testing.T) {
+	const cell = `{"cell_type": "code", "source": "show()", "outputs": [{"text": "salaries"}]}`
+	const valid = `{"cells": [` + cell + `]}`
+	clitest.ChdirWith(t, map[string]string{
+		"a.py": "", "LOUD.IPYNB": valid, "merged.ipynb.orig": valid, "saved.ipynb~": valid,
+		"conflict.ipynb": "<<<<<<< HEAD\n" + valid, "cut.ipynb": valid[:len(valid)-1],
+		"old.ipynb": `{"nbformat": 3, "worksheets": [` + valid + `]}`,
+	})
+	f, _, stderr := parseSpark(t, "--project . a.py")
+	if want := "not sending conflict.ipynb, cut.ipynb, old.ipynb (not a valid notebook"; !strings.Contains(stderr, want) {
+		t.Errorf("got %q, want %q", stderr, want)
+	}
+	archive, err := zip.OpenReader(f.Python.Archive)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	for _, file := range archive.File {
+		if data, _ := fs.ReadFile(archive, file.Name); strings.Contains(string(data), "salaries") {
+			t.Errorf("%s has saved outputs: %s", file.Name, data)
+		}
+	}
+	if data, _ := fs.ReadFile(archive, "LOUD.IPYNB"); !strings.Contains(string(data), "show()") {
+		t.Errorf("LOUD.IPYNB: got %q, want its code", data)
 	}
 }
 

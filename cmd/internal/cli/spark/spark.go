@@ -310,7 +310,7 @@ func (f *sparkFlags) sparkSpec(
 	if err := f.refuseFallbacks(req, settings.SparkDefaults); err != nil {
 		return model.JobSpec{}, err
 	}
-	if submit.IsNotebook(f.Python.Script) {
+	if project.IsNotebook(f.Python.Script) {
 		req, err = withNotebookLibraries(req, settings.SparkDefaults)
 	}
 	if err != nil {

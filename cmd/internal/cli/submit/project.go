@@ -74,6 +74,7 @@ until --include or --exclude names that data, or Git ignores it.`, project.MaxFi
 			if err := checkSize(rules, listing); err != nil {
 				cmdutil.Warnf(cmd, "--project would be refused: %s", err)
 			}
+			rules.MarkBrokenNotebooks(listing)
 			view := ProjectView{Dir: rules.Dir(), Entries: listing}
 			return out.Print(s.Out, view, func(w io.Writer) error { return printListing(w, listing) })
 		},
@@ -165,11 +166,8 @@ func (f *PythonFlags) openProject(ctx context.Context, env []string) error {
 }
 
 func isProgramFile(name string) bool {
-	return path.Ext(name) == ".py" || IsNotebook(name) || launch.IsSQLFile(name)
+	return path.Ext(name) == ".py" || project.IsNotebook(name) || launch.IsSQLFile(name)
 }
-
-// IsNotebook reports whether name is that of a Jupyter notebook.
-func IsNotebook(name string) bool { return path.Ext(name) == ".ipynb" }
 
 // packProject writes f.archive, and names what stays behind.
 func (f *PythonFlags) packProject(cmd *cobra.Command, packages []project.Package) error {
@@ -181,8 +179,9 @@ func (f *PythonFlags) packProject(cmd *cobra.Command, packages []project.Package
 		return err
 	}
 	if !f.forJob { // Jupyter saves notebooks all the time, which would make each version of the project a new one
-		listing = slices.DeleteFunc(listing, func(e project.Entry) bool { return IsNotebook(e.Name) })
+		listing = slices.DeleteFunc(listing, func(e project.Entry) bool { return project.IsNotebook(e.Name) })
 	}
+	f.Contents.Rules.MarkBrokenNotebooks(listing)
 	reportLeftOut(cmd, listing)
 	dir, err := f.Reader.TempDir()
 	if err != nil {
@@ -203,6 +202,7 @@ func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
 		{project.Credentials, "warning: ", "use --secret, or --include to send a file unencrypted"},
 		{project.OutsideLink, "warning: ", include},
 		{project.Unreadable, "warning: ", "repair the file, or list it in .gitignore"},
+		{project.BadNotebook, "warning: ", "resolve any merge conflict in it, and save it in Jupyter"},
 		{project.BadName, "warning: ", "rename the file"},
 	} {
 		if names := listing.LeftOut(kind.reason); len(names) > 0 {
@@ -218,7 +218,7 @@ func (f *WorkFlags) LoadJob(cmd *cobra.Command, s cmdutil.Streams, script string
 	if err := f.Python.load(cmd, s, script); err != nil || f.Python.Archive == "" {
 		return err
 	}
-	if name, ok := f.Python.Contents.Rules.Find("."); ok && name != "." && !IsNotebook(script) {
+	if name, ok := f.Python.Contents.Rules.Find("."); ok && name != "." && !project.IsNotebook(script) {
 		cmdutil.Warnf(cmd,
 			"the job starts at the top of the project, not in %s, so its relative paths start there too", name)
 	}
