@@ -184,7 +184,12 @@ func TestSimUser_RemoveTakesEverythingOfOneUser(t *testing.T) {
 		x.want("user remove zeo --yes", cmdutil.ExitFailed, "nothing to remove")
 		x.want("user remove zoe --yes", 0, "Python environments") // a name without tokens can still have files
 		x.want("user add zoe", cmdutil.ExitRejected, "--reuse-name")
+		x.want("operator token create --role viewer --user zoe", cmdutil.ExitRejected, "could read", "--reuse-name")
+		x.want("operator token create --role submitter --user zoe", cmdutil.ExitRejected, "could read", "--reuse-name")
+		x.want("operator token create --role submitter --user bob", 0) // he has run work too, but still is a user
 		x.invite("add zoe --reuse-name")
+		x.want("user remove zoe --yes", 0)
+		x.want("operator token create --role submitter --user zoe --reuse-name", 0)
 	})
 }
 

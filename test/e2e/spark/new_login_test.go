@@ -35,7 +35,7 @@ func TestSparkConnect_NotebookContinuesAfterANewLogin(t *testing.T) {
 			return regexp.MustCompile(`token-[0-9a-f]+`).FindString(r.client.shell(t, ann, "hearth login --show"))
 		}
 		logInAgain := func(file string) {
-			r.operate(t, "operator", "token", "create", "--role", "submitter", "--user", ann, "--out", file)
+			r.operate(t, "operator", "token", "create", "--role", "submitter", "--user", ann, "--reuse-name", "--out", file)
 			r.client.shell(t, "root", fmt.Sprintf("install -m 600 -o %s /home/admin/%s /home/%[1]s/token", ann, file))
 			r.client.shell(t, ann, "hearth login --token-file token")
 		}

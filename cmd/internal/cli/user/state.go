@@ -111,6 +111,20 @@ func readSaved(ctx context.Context, c *cmdutil.Session, u *userState) error {
 	return nil
 }
 
+const reuseNameUsage = "give the user all that is left under this name, such as logs and files"
+
+// checkCurrentOrUnused is checkUnused, except for a user who has a token, expired or not, or single sign-on.
+func checkCurrentOrUnused(ctx context.Context, c *cmdutil.Session, name string) error {
+	u, err := readUser(ctx, c, name, readTokens, readSettings)
+	if err != nil {
+		return err
+	}
+	if _, signsOn := u.settings.Identity(name); signsOn || len(u.tokens) > 0 {
+		return nil
+	}
+	return checkUnused(ctx, c, name)
+}
+
 // checkUnused returns an error if a new holder of the name would get the data of an earlier one. Groups,
 // queues and limits do not count, because an operator may set them up in advance.
 func checkUnused(ctx context.Context, c *cmdutil.Session, name string) error {

@@ -71,7 +71,8 @@ func newTokenCreate(s cmdutil.Streams) *cobra.Command {
 		Use:   "create",
 		Short: "Create a token",
 		Long: `Create a token. The secret is generated locally and shown only once; the cluster
-stores its hash.`,
+stores its hash. Like "hearth user add", it refuses a name that has no token but
+has been used before, because its holder can read the earlier logs and files.`,
 		Example: "  hearth operator token create --role submitter --user ann --out ann.token\n" +
 			"  hearth operator token create --role viewer --user prometheus --expires 0 --out prometheus.token",
 		Args: func(_ *cobra.Command, args []string) error {
@@ -87,10 +88,17 @@ stores its hash.`,
 	cmd.Flags().StringVar(&out, "out", "", "write the secret to this new file (mode 0600) instead of stdout")
 	samePerson := cmd.Flags().Bool("same-person", false,
 		"the token is for the person who has got this name from single sign-on")
+	reuse := cmd.Flags().Bool("reuse-name", false, reuseNameUsage)
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		req, secret, err := GenerateToken(name, role, life)
 		if err != nil {
 			return nil, nil, err
+		}
+		// An operator can read everything under any name.
+		if !*reuse && !*samePerson && req.Role != model.RoleOperator {
+			if err := checkCurrentOrUnused(ctx, c, name); err != nil {
+				return nil, nil, err
+			}
 		}
 		req.SamePerson = *samePerson
 		if err := createToken(ctx, c, req, out, secret); err != nil {

@@ -75,8 +75,7 @@ because its holder can read the earlier logs and files.`,
 	var f issueFlags
 	f.bind(cmd, "submitter")
 	cmd.Flags().StringSliceVar(&f.groups, "group", nil, "groups to join, which are created if necessary")
-	reuse := cmd.Flags().Bool("reuse-name", false,
-		"give the user all that is left under this name, such as logs and files")
+	reuse := cmd.Flags().Bool("reuse-name", false, reuseNameUsage)
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		name := args[0]
 		if err := checkNotSystemAccount(name); err != nil {
