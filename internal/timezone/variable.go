@@ -55,6 +55,21 @@ func ParseVariable(value string) (string, error) {
 	return "", err
 }
 
+// CheckJava rejects a value of TZ that is a POSIX rule with daylight saving time. Java applies today's offset of such a
+// rule to all dates, while Python follows the rule.
+func CheckJava(value string) error {
+	const daylightName = 4 // the group of posixZone
+	m := posixZone.FindStringSubmatch(value)
+	if m == nil || m[daylightName] == "" {
+		return nil
+	}
+	if _, err := Parse(value); err == nil { // such as EST5EDT
+		return nil
+	}
+	return errors.New("the JVM ignores the daylight saving time of a POSIX rule, so Spark SQL and Python would " +
+		"disagree; give an IANA name, such as Europe/Berlin")
+}
+
 // ParseEnv returns a copy of NAME=VALUE entries in which TZ is canonical, and that value or "".
 func ParseEnv(env []string) (canonical []string, zone string, err error) {
 	canonical = slices.Clone(env)

@@ -24,6 +24,9 @@ func spellZones(spec *model.JobSpec) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
+	if err := timezone.CheckJava(zone); err != nil && len(spec.SparkProperties) > 0 {
+		return fmt.Errorf("%w: %s=%.64q: %w", model.ErrInvalid, timezone.Variable, zone, err)
+	}
 	spec.Command.Env = env
 	spec.TimeZone, _ = timezone.Parse(zone) // empty for any other value
 	return nil

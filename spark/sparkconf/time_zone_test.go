@@ -39,3 +39,14 @@ func TestRemoveDriverZone_RestoresTheUsersOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckValues_RefusesARuleThatJavaDoesNotFollow(t *testing.T) {
+	for zone, refused := range map[string]bool{
+		"CET-1CEST,M3.5.0,M10.5.0/3": true, "CET-1CEST": true, "<+01>-1<+02>,M3.5.0,M10.5.0": true,
+		"JST-9": false, "<+03>-3": false, "EST5EDT": false, "Europe/Berlin": false,
+	} {
+		if err := CheckValues(map[string]string{ExecutorZone: zone}); (err != nil) != refused {
+			t.Errorf("%s: got %v, want a refusal: %t", zone, err, refused)
+		}
+	}
+}

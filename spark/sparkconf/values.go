@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -89,10 +90,17 @@ func CheckHeap(props map[string]string, name string) error {
 		model.ErrInvalid, name, props[name], minHeapMiB)
 }
 
-// SplitAssignment splits NAME=VALUE like a line of a properties file, without the white space around both parts.
+// SplitAssignment splits NAME=VALUE. Like spark-submit, it keeps the value of a Spark property exactly, because white
+// space may be data, such as a tab as a separator. It trims the value of NAME = VALUE, and that of any other name, such
+// as one of Hearth's settings. Normalize trims sizes, durations and counts.
 func SplitAssignment(text string) (name, value string, ok bool) {
-	name, value, ok = strings.Cut(text, "=")
-	return TrimName(name), trimValue(value), ok
+	typed, value, ok := strings.Cut(text, "=")
+	name = TrimName(typed)
+	isSpaced := !strings.HasSuffix(typed, name)
+	if isSpaced || !strings.HasPrefix(name, "spark.") {
+		value = trimValue(value)
+	}
+	return name, value, ok
 }
 
 // TrimName removes white space around a name, also the invisible kinds that come with text from a web page.
@@ -110,6 +118,8 @@ func normalize(name, value string) (string, error) {
 	switch kind := kinds()[name]; {
 	case text == "" || strings.Contains(text, "${"): // Spark expands a reference when it reads the property
 		return value, nil
+	case name == ExecutorZone:
+		return value, timezone.CheckJava(value)
 	case memoryProperty.MatchString(name):
 		return normalizeMemory(name, text)
 	case kind == "size" && sparkSize.MatchString(text), kind == "duration" && sparkDuration.MatchString(text):

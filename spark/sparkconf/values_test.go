@@ -74,3 +74,16 @@ func TestSplitAssignment_TrimsBothParts(t *testing.T) {
 		}
 	}
 }
+
+func TestSplitAssignment_KeepsTheValueAsSparkSubmitDoes(t *testing.T) {
+	for text, want := range map[string]string{
+		"spark.sep=\t": "\t", "spark.sep=, ": ", ", " spark.sep= a": " a", "spark.sep= ": " ",
+		"spark.executor.memory= 2g ": "2g", "spark.network.timeout=\t10s ": "10s", "spark.cores.max= 4 ": "4",
+		"spark.speculation=true ": "true", "policy= fair ": "fair",
+	} {
+		name, value, _ := SplitAssignment(text)
+		if got := Normalize(map[string]string{name: value})[name]; got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

@@ -18,7 +18,10 @@ import (
 
 func TestSimTimeZone_OfTheClusterReachesJobsAndNewSchedules(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) { cfg.InitialTimeZone = "Asia/Tokyo" }
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.InitialTimeZone = "Asia/Tokyo"
+			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+		}
 		c.StartMasters(1)
 		s := newSimCLI(t, c, c.Settled(20*time.Second))
 		s.s.Env = append(s.s.Env, "TZ=America/New_York") // the submitter's has no effect
@@ -34,6 +37,12 @@ func TestSimTimeZone_OfTheClusterReachesJobsAndNewSchedules(t *testing.T) {
 		wantZone(submit+"--detach --env TZ=europe/berlin -- true", "Europe/Berlin")
 		s.match(submit+"--detach --env TZ=Berlin -- true", cmdutil.ExitUsage, `TZ: unknown time zone "Berlin".* Europe/Berlin`)
 		s.match(nightly+"--env TZ=CEST -- true", cmdutil.ExitUsage, "unknown time zone")
+		const rule = "TZ=CET-1CEST,M3.5.0,M10.5.0/3"
+		wantZone(submit+"--detach --env "+rule+" -- true", "Asia/Tokyo")
+		for _, flag := range []string{"--env ", "-c spark.executorEnv.", "-c spark.yarn.appMasterEnv."} {
+			s.match("spark submit --detach "+flag+rule+" local:/a.py", cmdutil.ExitUsage, "daylight saving time")
+		}
+		s.match("settings set spark.executorEnv."+rule, cmdutil.ExitUsage, "daylight saving time")
 		s.match(nightly+"-- true", 0, `created .*\(Asia/Tokyo\)`)
 
 		s.match("settings set time_zone=Europe/Berln", cmdutil.ExitUsage, "unknown time zone")
