@@ -1,10 +1,11 @@
 """Keeps a job from taking an old or partial version of a project's file for the real one (ADR 0045).
 
-Both parts are audit hooks, which Python calls before each open. sitecustomize.py installs one of them.
+Both parts are audit hooks, which Python calls before each open. sitecustomize.py starts one of them.
 """
 
 # These hooks run inside every open, where os.path is several times faster than pathlib.
 # ruff: noqa: PTH100, PTH101, PTH103, PTH105, PTH107, PTH110, PTH113, PTH116, PTH118, PTH120, PTH123, PTH211
+import functools
 import json
 import os
 import stat
@@ -22,6 +23,9 @@ NOTEBOOKS_CHANGES = "spark.hearth.changedFiles"  # a setting of the session, whi
 # An empty file with this mode stands in for an outdated one. Native code cannot read it either, but a log can grow.
 STAND_IN_MODE = stat.S_IFREG | 0o200
 
+# This file exists once any Python process has replaced a file of this copy with a stand-in.
+HAS_STAND_INS = os.path.join(SUPPORT, "has-stand-ins")
+
 # Project.java reads this directory. It has an empty file for each file that an append has created.
 APPENDED = os.path.join(SUPPORT, "appended")
 
@@ -34,7 +38,18 @@ def name_in_project(path: Any) -> Optional[str]:
     """Takes an argument of open, and returns None unless that is one of the user's files."""
     if isinstance(path, int):
         return None
-    name = os.path.relpath(os.path.realpath(os.fsdecode(path)), os.path.realpath(PROJECT))
+    return name_of_real_path(os.path.realpath(os.fsdecode(path)))
+
+
+def name_of_entry(path: Any, dir_fd: int) -> Optional[str]:
+    """Is name_in_project for the arguments of os.remove and os.rename, which act on a link and not on its target."""
+    start = f"/proc/self/fd/{dir_fd}" if dir_fd >= 0 else ""
+    parent, base = os.path.split(os.path.join(start, os.fsdecode(path)))
+    return name_of_real_path(os.path.join(os.path.realpath(parent), base))
+
+
+def name_of_real_path(path: str) -> Optional[str]:
+    name = os.path.relpath(path, os.path.realpath(PROJECT))
     return None if name.split("/")[0] in ("..", ".hearth") else name
 
 
@@ -47,7 +62,14 @@ def mode_of(path: Any) -> int:
 
 
 def refuse_outdated_files(directory: str) -> None:
-    """Installs the hook of an executor's Python, whose links to the project are in directory."""
+    """Prepares an executor's Python, whose links to the project are in directory.
+
+    An audit hook cannot be removed, and Python also calls it for events as frequent as id(), which more than doubles
+    the time of copy.deepcopy. So a process gets the hook only once the project has a stand-in.
+    """
+    import pickle  # a driver does not need it
+
+    has_hook = False
     task: Optional[int] = None
     applied: Tuple[Optional[str], Optional[str]] = (None, None)
 
@@ -66,14 +88,29 @@ def refuse_outdated_files(directory: str) -> None:
             for changes in filter(None, lists):
                 withdraw(json.loads(changes), directory)
             applied = lists
+        add_hook_if_needed()
 
     def hook(event: str, args: Tuple[Any, ...]) -> None:
-        if event == "pickle.find_class":  # PySpark has no hook for a task's start, but then unpickles its function
-            begin_task()
-        elif event == "open" and mode_of(args[0]) == STAND_IN_MODE:
+        if event == "open" and mode_of(args[0]) == STAND_IN_MODE:
             open_stand_in(args[0], args[2], in_notebook=applied[1] is not None)
 
-    sys.addaudithook(hook)
+    def add_hook_if_needed() -> None:
+        nonlocal has_hook
+        if not has_hook and os.path.exists(HAS_STAND_INS):
+            has_hook = True
+            sys.addaudithook(hook)
+
+    unpickle = pickle.loads
+
+    # PySpark has no hook for a task's start, but then unpickles its function.
+    @functools.wraps(unpickle)
+    def loads(*args: Any, **options: Any) -> Any:
+        begin_task()
+        return unpickle(*args, **options)
+
+    loads.__module__ = "pickle"  # so that it can still be pickled by its name
+    pickle.loads = loads
+    add_hook_if_needed()  # for a program that a UDF starts
 
 
 def withdraw(changes: Dict[str, bool], directory: str) -> None:
@@ -95,6 +132,7 @@ def withdraw(changes: Dict[str, bool], directory: str) -> None:
             with suppress(FileExistsError):
                 os.symlink(os.path.join(PROJECT, top), os.path.join(directory, top))
         os.makedirs(os.path.dirname(path), exist_ok=True)
+        open(HAS_STAND_INS, "w").close()
         stand_in = os.path.join(SUPPORT, f"stand-in-{os.getpid()}")
         os.close(os.open(stand_in, os.O_WRONLY | os.O_CREAT, stat.S_IMODE(STAND_IN_MODE)))
         os.replace(stand_in, path)
@@ -121,8 +159,7 @@ def open_stand_in(path: Any, flags: int, in_notebook: bool) -> None:
 def record_appends() -> None:
     """Installs the hook of a driver's Python. A file that was not sent still lacks its start after an append."""
 
-    def mark(path: Any, is_partial: bool) -> None:
-        name = name_in_project(path)
+    def mark(name: Optional[str], is_partial: bool) -> None:
         if name is None:
             return
         marker = os.path.join(APPENDED, name)
@@ -135,13 +172,13 @@ def record_appends() -> None:
     def hook(event: str, args: Tuple[Any, ...]) -> None:
         if event == "open" and args[2] & os.O_CREAT:
             if args[2] & (os.O_TRUNC | os.O_EXCL):
-                mark(args[0], False)
+                mark(name_in_project(args[0]), False)
             elif args[2] & os.O_APPEND and not mode_of(args[0]):
-                mark(args[0], True)
+                mark(name_in_project(args[0]), True)
         elif event == "os.remove":
-            mark(args[0], False)
+            mark(name_of_entry(args[0], args[1]), False)
         elif event == "os.rename":
-            source = name_in_project(args[0])
-            mark(args[1], source is not None and os.path.isfile(os.path.join(APPENDED, source)))
+            source, target = name_of_entry(args[0], args[2]), name_of_entry(args[1], args[3])
+            mark(target, source is not None and os.path.isfile(os.path.join(APPENDED, source)))
 
     sys.addaudithook(hook)
