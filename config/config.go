@@ -341,6 +341,9 @@ type WorkerSpark struct {
 	ShufflePort    int
 	// ClassSharing keeps a class cache (the JVM's CDS file) and PySpark's bytecode for each installation.
 	ClassSharing bool
+	// PrebuiltCaches is a directory from which the worker takes those files instead of creating them. Only tests
+	// set it; see EnvPrebuiltCaches.
+	PrebuiltCaches string
 }
 
 // Default disk limits of a worker.

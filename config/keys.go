@@ -32,8 +32,11 @@ const (
 	EnvDriverAdvertise = "HEARTH_DRIVER_ADVERTISE"
 )
 
-// testEnvPrefix replaces EnvPrefix in the variables of masterTestKeys.
+// testEnvPrefix replaces EnvPrefix in the variables of masterTestKeys and workerTestKeys.
 const testEnvPrefix = "HEARTH_TEST_"
+
+// EnvPrebuiltCaches sets WorkerSpark.PrebuiltCaches, so that the workers of all tests share one class cache.
+const EnvPrebuiltCaches = testEnvPrefix + "SPARK_PREBUILT_CACHES"
 
 // Limits on values. Larger ones are probably typos.
 const (
@@ -157,6 +160,11 @@ func masterTestKeys(c *MasterConfig) []key {
 			value: durationValue(&c.Spark.Connect.StartTimeout, time.Second, 9*time.Minute),
 		},
 	}
+}
+
+// workerTestKeys is masterTestKeys for a worker.
+func workerTestKeys(c *WorkerConfig) []key {
+	return []key{{section: "spark", name: "prebuilt_caches", value: stringValue(&c.Spark.PrebuiltCaches)}}
 }
 
 // workerKeys binds every key of a worker to c.

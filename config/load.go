@@ -66,6 +66,7 @@ func loadWorker(src []byte, path string, env []string, flags *pflag.FlagSet) (Wo
 	c := DefaultWorker()
 	l := newLoader(workerKeys(&c))
 	l.load(src, path, env, flags)
+	l.testEnvironment(workerTestKeys(&c), env)
 	if len(c.Worker.Masters) == 0 && len(c.Gossip.Join) == 0 {
 		c.Worker.Masters = []string{defaultMasterAddress()}
 	}

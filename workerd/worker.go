@@ -222,7 +222,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		group.Add("shuffle service", p.agent.shuffle.run, nil)
 	}
 	w.addChecks(group, &p)
-	if w.cfg.Spark.ClassSharing {
+	if prebuilt := w.cfg.Spark.PrebuiltCaches; w.cfg.Spark.ClassSharing && prebuilt != "" {
+		p.agent.launcher.UsePrebuiltCaches(prebuilt)
+	} else if w.cfg.Spark.ClassSharing {
 		group.Add("Spark class caches", func(ctx context.Context) error {
 			p.agent.launcher.KeepStartupCaches(ctx, w.log)
 			return nil

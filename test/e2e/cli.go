@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -76,18 +75,6 @@ func Clip(s string) string {
 		return s[:most] + "…"
 	}
 	return s
-}
-
-// CleanEnv returns the test's environment without HEARTH_ variables and the developer's login, plus extra.
-func CleanEnv(extra ...string) []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "HEARTH_") {
-			env = append(env, kv)
-		}
-	}
-	// Even root cannot create this directory, as the go command would for its telemetry.
-	return append(append(env, "XDG_CONFIG_HOME=/proc/nonexistent"), extra...)
 }
 
 // Command is a running CLI command.

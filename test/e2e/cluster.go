@@ -244,7 +244,8 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 		}
 	} else {
 		args = append(args, "--masters", c.MasterList, "--join", strings.Join(join, ","), "--cores", s[5], "--memory", s[7])
-		args = slices.Concat(args, c.size.sparkArgs(), []string{Key("spark.class_sharing", "false"), "--shared-account"}, c.WorkerArgs) // as in the demo
+		asInDemo := []string{Key("spark.class_sharing", strconv.FormatBool(PrebuiltCaches() != "")), "--shared-account"}
+		args = slices.Concat(args, c.size.sparkArgs(), asInDemo, c.WorkerArgs)
 	}
 	argv := slices.Concat(c.hosts[old.Name].wrapper(), []string{c.Binary}, args, c.TLSArgs(old), old.Flags)
 	argv, keys := SplitKeys(argv)

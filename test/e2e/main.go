@@ -25,12 +25,14 @@ const binaryVariable = "HEARTH_E2E_BINARY"
 var Binary string
 
 // Main runs the tests of a package and returns the exit code for TestMain. It builds the binary
-// first, unless HEARTH_E2E_BINARY names one, and checks for leaked goroutines afterwards.
+// first, unless HEARTH_E2E_BINARY names one, and checks for leaked goroutines afterwards. The tests
+// do not see the caller's environment; see resetEnvironment.
 func Main(m *testing.M) int {
 	if how := os.Getenv(driverVariable); how != "" {
 		return driverMain(how)
 	}
 	letChildrenReceiveSIGINT()
+	resetEnvironment()
 	dir, err := os.MkdirTemp("", "hearth-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

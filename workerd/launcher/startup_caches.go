@@ -65,6 +65,14 @@ type cacheBuilder struct {
 	create func(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error)
 }
 
+func bytecodeBuilder(in *launch.Installation) cacheBuilder {
+	return cacheBuilder{cacheKey{in, bytecodeCache}, in.BytecodeName, in.CreateBytecode}
+}
+
+func classCacheBuilder(in *launch.Installation) cacheBuilder {
+	return cacheBuilder{cacheKey{in, classCache}, in.ClassCacheName, in.CreateClassCache}
+}
+
 // KeepStartupCaches creates the caches, and replaces them after an update of the host, until ctx is canceled. A JVM
 // ignores the class cache of another Java or of other jars, so every start would be slow from then on.
 func (l *Launcher) KeepStartupCaches(ctx context.Context, log hclog.Logger) {
@@ -92,6 +100,22 @@ func (l *Launcher) KeepStartupCaches(ctx context.Context, log hclog.Logger) {
 	}
 }
 
+// UsePrebuiltCaches replaces KeepStartupCaches in tests, which cannot spend a minute on each worker's class cache.
+// Each installation gets the files VERSION.jsa and VERSION.zip in dir, if they exist.
+func (l *Launcher) UsePrebuiltCaches(dir string) {
+	for _, in := range l.Spark.Installed {
+		for extension, b := range map[string]cacheBuilder{".zip": bytecodeBuilder(in), ".jsa": classCacheBuilder(in)} {
+			path := filepath.Join(dir, in.Version+extension)
+			if _, err := os.Stat(path); err != nil {
+				continue
+			}
+			if name, err := b.name(); name != "" && err == nil { // otherwise the worker would not have built it
+				l.caches.ready.Store(b.cacheKey, path)
+			}
+		}
+	}
+}
+
 // createMissingCaches creates the caches that do not exist yet, one at a time, and removes outdated
 // ones. Executors start without a cache until it is ready, or if it cannot be created.
 func (l *Launcher) createMissingCaches(ctx context.Context, log hclog.Logger) {
@@ -100,10 +124,7 @@ func (l *Launcher) createMissingCaches(ctx context.Context, log hclog.Logger) {
 		if in.Check() != nil { // the worker no longer offers it
 			continue
 		}
-		for _, b := range []cacheBuilder{
-			{cacheKey{in, bytecodeCache}, in.BytecodeName, in.CreateBytecode},
-			{cacheKey{in, classCache}, in.ClassCacheName, in.CreateClassCache},
-		} {
+		for _, b := range []cacheBuilder{bytecodeBuilder(in), classCacheBuilder(in)} {
 			switch path, err := l.ensureCache(ctx, b, log); {
 			case ctx.Err() != nil:
 				return

@@ -120,11 +120,13 @@ func (c *cluster) workerArgs() []string {
 
 // keys returns the variables that set the configuration keys without a flag. A daemon ignores those of the other kind.
 func (c *cluster) keys() []string {
+	prebuilt := config.Getenv(c.cfg.Env, config.EnvPrebuiltCaches)
 	return []string{
 		config.EnvName("secrets.key_file") + "=" + filepath.Join(c.cfg.Dir, secretsKeyFile),
 		config.EnvName("worker.shared_secrets") + "=true",
 		// A class cache takes longer to create than it would save in a temporary cluster.
-		config.EnvName("spark.class_sharing") + "=" + strconv.FormatBool(c.cfg.dev),
+		config.EnvName("spark.class_sharing") + "=" + strconv.FormatBool(c.cfg.dev || prebuilt != ""),
+		config.EnvPrebuiltCaches + "=" + prebuilt,
 	}
 }
 

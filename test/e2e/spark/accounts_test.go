@@ -13,6 +13,7 @@ import (
 // The submitter has no account on the workers, and neither have the shuffle service and the archive's JVM.
 func TestSparkDeployment_OwnerWithoutAccount(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		e2e.UnshareStartupCaches(t)
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		h := r.hosts[0]
 		h.shell(t, "root", "mount --bind "+fakeNice(t, r.tempDir(t))+" /usr/bin/nice") // only on this host

@@ -30,6 +30,7 @@ func TestSparkConnect_StartWithPrivateIndex(t *testing.T) {
 			wheels.ServeHTTP(w, r)
 		}))
 		defer index.Close()
+		e2e.UnshareStartupCaches(t)
 		conf, uv, key := quickServers(t), e2e.UV(t), filepath.Join(t.TempDir(), "key")
 		t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the Python of the wheels
 		e2e.Hearth(t, "operator", "secrets", "keygen", key).WantCode(t, 0)

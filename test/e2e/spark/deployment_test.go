@@ -62,6 +62,7 @@ func runDeploymentCases(t *testing.T, selected func(deploymentCase) bool) {
 		t.Run(c.String(), func(t *testing.T) {
 			started := time.Now()
 			t.Cleanup(func() { recordDeployment(t, c, s.Version, time.Since(started)) })
+			e2e.ShareStartupCaches(t, s)
 			runDeploymentCase(t, c, s)
 		})
 	}

@@ -99,6 +99,7 @@ for _ in range(2):
 
 func TestSparkFailures_KilledWorkerLeavesNoCacheBuilder(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		e2e.UnshareStartupCaches(t)
 		u := e2e.NewDevUser(t, "SPARK_HOME="+s.Home)
 		dev := u.Start(t)
 		pid := 0

@@ -48,6 +48,7 @@ type doctestResults map[string]doctestResult
 // local[4], so every side has four cores for executors. Hearth keeps its own defaults, such as dynamic allocation.
 func TestStandalone_SameDoctests(t *testing.T) {
 	s := e2e.StandaloneInstall(t)
+	e2e.ShareStartupCaches(t, s)
 	u := e2e.NewDevUser(t, "SPARK_HOME="+s.Home)
 	dev := u.Start(t, "--worker-cores", "5", "--worker-memory", "8g") // one core is for the driver
 	defer u.Stop(t, dev, syscall.SIGINT)

@@ -112,6 +112,7 @@ func forEachSpark(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
 	for _, s := range installs {
 		t.Run(s.Version, func(t *testing.T) {
 			countInMatrix(t, s.Version)
+			e2e.ShareStartupCaches(t, s)
 			test(t, s)
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
@@ -20,8 +21,9 @@ import (
 const (
 	installStep = "2. Install each host"
 	guideHosts  = "10.0.0.1 10.0.0.2 10.0.0.3"
-	// guideShell stands in for dpkg and sizes the workers for any machine. A class archive takes a minute.
-	guideShell = `ln -sf /bin/true dpkg; PATH=.:$PATH; export HEARTH_CONFIG_{WORKER_CORES=4,WORKER_MEMORY=8g,SPARK_CLASS_SHARING=false}`
+	// guideShell stands in for dpkg and sizes the workers for any machine. A class cache takes a minute.
+	guideShell = `[ "${` + config.EnvPrebuiltCaches + `-}" ] || export HEARTH_CONFIG_SPARK_CLASS_SHARING=false; ` +
+		`ln -sf /bin/true dpkg; PATH=.:$PATH; export HEARTH_CONFIG_{WORKER_CORES=4,WORKER_MEMORY=8g}`
 )
 
 // Runs the commands of docs/operators/install.md as they are, and does what the prose asks for. The hosts have

@@ -209,7 +209,10 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 			set("worker", "cores = %d\nmemory = %q\nlabels = { host = %q }", cores, memory, h.name)
 			set("worker", `work_dir = "/var/lib/hearth-work"`)
 			set("worker", "sandbox = true")
-			set("spark", "homes = [%s]\nclass_sharing = false", strings.Join(homes, ", ")) // an archive takes a minute
+			set("spark", "homes = [%s]", strings.Join(homes, ", "))
+			if e2e.PrebuiltCaches() == "" { // a class cache takes a minute
+				set("spark", "class_sharing = false")
+			}
 		} else {
 			set("raft", "bootstrap_expect = 3")
 			set("cluster", `policy = "fair"`)

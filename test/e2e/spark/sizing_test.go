@@ -73,7 +73,7 @@ func TestSparkResources_BorrowerDiesInAShortage(t *testing.T) {
 		h := e2e.NewSparkHosts(t)
 		h.Workers = h.Workers[:1]
 		h.Workers[0].Wrapper = confine
-		h.StartHearth(t, s, e2e.Key("spark.class_sharing", "false"))
+		h.StartHearth(t, s)
 		cli := func(args ...string) e2e.Result {
 			argv := []string{"ip", "netns", "exec", h.Driver.Space, "env", "HEARTH_MASTERS=" + h.Masters[0].Addr, e2e.Binary}
 			return e2e.StartIn(t, "", append(argv, args...)...).Wait(t).WantCode(t, 0)

@@ -387,6 +387,7 @@ assert spark.range(100).selectExpr("id % 7").distinct().count() == 7
 func TestSparkResources_ClassSharing(t *testing.T) {
 	t.Setenv("PATH", filepath.Dir(fakeNice(t, t.TempDir()))+":"+os.Getenv("PATH"))
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		e2e.UnshareStartupCaches(t)
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, "# the directory is not empty\n"))
 		sharing := c.RestartWith(t, c.Workers[0], e2e.Key("spark.class_sharing", "true"), "--label", "sharing=on")
 		e2e.Eventually(t, 2*e2e.SparkWithin, "the class cache is ready", func() string {

@@ -32,6 +32,9 @@ done
 python=$(realpath -m "$repository/.cache/tools/python")
 mkdir -p "$python" /opt/hearth-python
 mount --bind "$python" /opt/hearth-python
+spark=$(realpath -m "$repository/.cache/spark")
+mkdir -p "$spark" /opt/hearth-spark
+mount --bind "$spark" /opt/hearth-spark
 rm -f /usr/bin/hearth
 touch /usr/bin/hearth
 mount --bind "$binary" /usr/bin/hearth
@@ -58,15 +61,20 @@ install -d -m 700 /var/lib/hearth-worker
 mkdir -m 1777 "$scratch/tmp"
 mount --rbind "$scratch/tmp" /tmp
 
-# Virtual environments work only at their own path. Replace the private directories above them.
-parent=$python
-while parent=$(dirname "$parent") && [ "$parent" != / ]; do
-	if [ -d "$parent" ] && [ -z "$(find "$parent" -maxdepth 0 -perm -o=x)" ]; then
-		mount -t tmpfs -o mode=755 public "$parent"
-	fi
-done
-mkdir -p "$python"
-mount --bind /opt/hearth-python "$python"
+# publish MOUNT PATH shows a directory at its own path again, and replaces the private directories above it.
+publish() {
+	parent=$2
+	while parent=$(dirname "$parent") && [ "$parent" != / ]; do
+		if [ -d "$parent" ] && [ -z "$(find "$parent" -maxdepth 0 -perm -o=x)" ]; then
+			mount -t tmpfs -o mode=755 public "$parent"
+		fi
+	done
+	mkdir -p "$2"
+	mount --bind "$1" "$2"
+}
+# Virtual environments work only at their own path, and a class cache only if its jars are still at theirs.
+publish /opt/hearth-python "$python"
+publish /opt/hearth-spark "$spark"
 
 echo ready
 exec cat
