@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/internal/timezone"
 )
 
 func TestSchedule_Next(t *testing.T) {
@@ -202,8 +204,9 @@ func TestSchedule_CountAgreesWithNext(t *testing.T) {
 
 func TestParse_LoadsAZoneAgainAfterAnUpdate(t *testing.T) {
 	before, _ := Parse("@daily", "Japan")
-	t.Setenv("ZONEINFO", t.TempDir()) // package time has already read the variable
-	if err := os.WriteFile(filepath.Join(os.Getenv("ZONEINFO"), "Japan"), []byte("other rules"), 0o600); err != nil {
+	t.Setenv("ZONEINFO", t.TempDir())
+	other, _ := timezone.Rules("Etc/GMT-8")
+	if err := os.WriteFile(filepath.Join(os.Getenv("ZONEINFO"), "Japan"), other, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if after, err := Parse("@daily", "Japan"); err != nil || after.Zone() == before.Zone() {

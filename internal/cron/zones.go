@@ -2,16 +2,13 @@ package cron
 
 import (
 	"bytes"
-	"cmp"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/hearthd/hearth/internal/timezone"
 )
 
-// loadedZone is a zone, and the host's file from which it came. That is empty for Hearth's embedded rules.
+// loadedZone is a zone, and the TZif file from which it came.
 type loadedZone struct {
 	location *time.Location
 	file     []byte
@@ -25,8 +22,7 @@ func loadZone(name string) (*time.Location, error) {
 	if err != nil {
 		return nil, err
 	}
-	//nolint:forbidigo // package time follows this variable, which is no setting of Hearth's
-	file, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("ZONEINFO"), timezone.HostDir), name)) // it is optional
+	file, _ := timezone.CurrentRules(name) // Load reports an error
 	cached, _ := zones.Load(name)
 	if zone, ok := cached.(loadedZone); ok && bytes.Equal(zone.file, file) {
 		return zone.location, nil

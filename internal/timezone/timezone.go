@@ -2,11 +2,14 @@ package timezone
 
 import (
 	"archive/zip"
+	"bytes"
 	_ "embed" // for go:embed
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,6 +34,16 @@ var (
 		names := map[string]string{}
 		for _, f := range database().File {
 			names[strings.ToLower(f.Name)] = f.Name
+		}
+		return names
+	})
+	// targets maps each alias, such as Canada/Pacific, to its zone. tools/time-zones.py writes that as its comment.
+	targets = sync.OnceValue(func() map[string]string {
+		names := map[string]string{}
+		for _, f := range database().File {
+			if f.Comment != "" {
+				names[f.Name] = f.Comment
+			}
 		}
 		return names
 	})
@@ -77,16 +90,43 @@ func Names() []string { return slices.Sorted(maps.Values(spellings())) }
 // Rules returns the embedded TZif file of a zone. name is a result of Parse.
 func Rules(name string) ([]byte, error) { return fs.ReadFile(database(), name) }
 
-// Load returns the zone with a name that Parse accepts. It prefers the host's rules, which may be newer. It reads
-// them each time, so that a running master follows an update of tzdata.
+// RulesIn is like Rules, but prefers the first of the host's directories that has the zone, because it may be newer.
+// For an alias that a directory lacks, as Ubuntu's lacks Canada/Pacific, it takes the file of the alias's target.
+func RulesIn(name string, dirs ...string) ([]byte, error) {
+	for _, dir := range dirs {
+		for _, file := range []string{name, targets()[name]} {
+			if dir == "" || file == "" {
+				continue
+			}
+			if rules, _ := os.ReadFile(filepath.Join(dir, file)); bytes.HasPrefix(rules, []byte("TZif")) {
+				return rules, nil
+			}
+		}
+	}
+	return Rules(name)
+}
+
+// CurrentRules is RulesIn for the directories that package time searches; the last is that of NixOS. Unlike that
+// package, it never takes the copy in Go's installation, which may be older than the embedded one.
+func CurrentRules(name string) ([]byte, error) {
+	//nolint:forbidigo // package time follows this variable, which is no setting of Hearth's
+	return RulesIn(name, os.Getenv("ZONEINFO"), HostDir, "/etc/zoneinfo")
+}
+
+// Load returns the zone with a name that Parse accepts. It reads its CurrentRules each time, so that a running master
+// follows an update of tzdata.
 func Load(name string) (*time.Location, error) {
 	name, err := Parse(name)
 	if err != nil {
 		return nil, err
 	}
-	location, err := time.LoadLocation(name)
-	if err != nil {
-		rules, _ := Rules(name) // without them, the next call fails
+	if name == UTC {
+		return time.UTC, nil
+	}
+	rules, _ := CurrentRules(name) // without them, the next call fails
+	location, err := time.LoadLocationFromTZData(name, rules)
+	if err != nil { // the host's file may be truncated
+		rules, _ = Rules(name)
 		location, err = time.LoadLocationFromTZData(name, rules)
 	}
 	if err != nil {

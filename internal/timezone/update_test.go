@@ -2,22 +2,13 @@ package timezone
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 )
 
 func TestLoad_FollowsAnUpdateOfTheHostsRules(t *testing.T) {
-	const childVar = "TEST_OWN_ZONEINFO"
-	if os.Getenv(childVar) == "" { // package time reads ZONEINFO only once
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-		cmd.Env = append(os.Environ(), childVar+"=1", "ZONEINFO="+t.TempDir())
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		return
-	}
+	t.Setenv("ZONEINFO", t.TempDir())
 	for source, want := range map[string]int{"Etc/GMT-9": 9 * 3600, "Etc/GMT-8": 8 * 3600} {
 		rules, _ := Rules(source)
 		if err := os.WriteFile(filepath.Join(os.Getenv("ZONEINFO"), "Japan"), rules, 0o600); err != nil {

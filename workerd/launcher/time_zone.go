@@ -22,7 +22,7 @@ const zoneDir = ".hearth-zoneinfo"
 // spelling. dir is the process's directory.
 //
 // The C library silently takes a zone for UTC if the host lacks its file, as small images do. The process then gets
-// the rules that this binary embeds.
+// a directory of its own, in which the rules that this binary embeds fill only the host's gaps.
 func (c *command) applyTimeZone(specZone, dir string) error {
 	inherited, own := launch.ParseEnv(c.inherited), launch.ParseEnv(c.env)
 	value, isOwn := own[timezone.Variable]
@@ -38,18 +38,19 @@ func (c *command) applyTimeZone(specZone, dir string) error {
 		return fmt.Errorf("%s TZ: %w", whose, err)
 	}
 	c.env = append(slices.Clip(c.env), timezone.Variable+"="+zone)
-	hostDir := cmp.Or(own["TZDIR"], inherited["TZDIR"], timezone.HostDir)
-	if names := zonesToSupply(zone, hostDir); len(names) > 0 {
+	workersDir := cmp.Or(inherited["TZDIR"], timezone.HostDir)
+	if names := zonesToSupply(zone, cmp.Or(own["TZDIR"], workersDir)); len(names) > 0 {
 		c.env, c.files = append(c.env, "TZDIR="+filepath.Join(dir, zoneDir)), slices.Clip(c.files)
 		for _, name := range names {
-			rules, _ := timezone.Rules(name) // it is embedded
+			// Not from the job's own TZDIR, which the worker would read with rights that the job lacks.
+			rules, _ := timezone.RulesIn(name, workersDir) // it is at least embedded
 			c.files = append(c.files, model.File{Name: path.Join(zoneDir, name), Mode: 0o600, Data: rules})
 		}
 	}
 	return nil
 }
 
-// zonesToSupply returns the embedded zones that a process needs in place of the host's directory, if any.
+// zonesToSupply returns the zones that a process needs in place of the host's directory, if any.
 func zonesToSupply(zone, hostDir string) []string {
 	if _, err := os.Stat(filepath.Join(hostDir, zone)); err == nil || zone == timezone.UTC {
 		return nil

@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
@@ -56,6 +58,22 @@ func TestLauncher_ProcessHasTheJobsZoneOnAnyHost(t *testing.T) {
 	const alsoTokyo = "date +%z -d @1800000000; TZ=Asia/Tokyo date +%z"
 	if got := outputOn(t, []string{"TZDIR=" + someRules}, "US/Eastern", nil, alsoTokyo); got != "-0500 +0900" {
 		t.Errorf("host lacks an old name: got %q, want -0500 +0900", got)
+	}
+}
+
+// The host's rules are newer than the embedded ones, which an offset of nine hours stands for.
+func TestLauncher_MissingAliasKeepsTheHostsRules(t *testing.T) {
+	dir := t.TempDir()
+	newer, _ := timezone.Rules("Etc/GMT-9")
+	if err := os.CopyFS(dir, fstest.MapFS{"America/Vancouver": {Data: newer}, "Europe/Berlin": {Data: newer}}); err != nil {
+		t.Fatal(err)
+	}
+	const script = "echo $TZ; date +%z; TZ=Europe/Berlin date +%z; TZ=Asia/Kolkata date +%z"
+	if got, want := outputOn(t, []string{"TZDIR=" + dir}, "Canada/Pacific", nil, script), "Canada/Pacific +0900 +0900 +0530"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := outputOn(t, []string{"TZDIR=" + t.TempDir()}, "Canada/Pacific", []string{"TZDIR=" + dir}, "date +%z -d @1800000000"); got != "-0700" {
+		t.Errorf("got %q, want the embedded -0700, because the worker must not read the job's own TZDIR", got)
 	}
 }
 
