@@ -72,11 +72,19 @@ valid-tag:
 	@[[ "$$TAG" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "TAG=$$TAG: must be a version such as v0.1.0" >&2; exit 1; }
 valid-tag: export TAG := $(TAG)
 
+# Only a release refuses an older Go. The other targets must work with a distribution's, which cannot fetch a newer one.
+.PHONY: patched-go
+patched-go:
+	@wanted=$$(awk '$$1 == "toolchain" { print $$2 }' go.mod); found=$$($(GO) env GOVERSION | grep -oE '^go[0-9.]+( |-|$$)' | tr -d ' -' || true); \
+	printf '%s\n' "$$wanted" "$$found" | sort --check=quiet --version-sort || { \
+		echo "a release needs $$wanted or later for its security fixes, but this is $$($(GO) env GOVERSION):" \
+			"install it, or set GOTOOLCHAIN=auto" >&2; exit 1; }
+
 release-fixture: ## add a sample of the data that later versions must open (TAG=v0.1.0; default: the current commit)
 	$(GO) test -count=1 -run '^TestReleases_DataOpens' ./cmd/hearth -record $(or $(TAG),$$(git rev-parse --short=8 HEAD))
 
 # Go takes the binary's version from the tag, and package names the files after the binary's version.
-release: valid-tag ## build the files and notes of a tagged release in dist/ (TAG=v0.1.0)
+release: valid-tag patched-go ## build the files and notes of a tagged release in dist/ (TAG=v0.1.0)
 	@[ "$$(git describe --tags --exact-match)" = $(TAG) ] || { echo "HEAD is not $(TAG): check out the tag" >&2; exit 1; }
 	@[ -z "$$(git status --porcelain)" ] || { echo "the work tree has changes: build from a clean clone" >&2; exit 1; }
 	@[ -d $(RELEASES)/$(TAG) ] || { echo "$(TAG) has no fixture: run make -C deploy release-fixture before tagging" >&2; exit 1; }

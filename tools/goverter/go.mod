@@ -1,6 +1,8 @@
 module github.com/hearthd/hearth/tools/goverter
 
-go 1.26.7
+go 1.26.0
+
+toolchain go1.26.12
 
 tool github.com/jmattheis/goverter/cmd/goverter
 

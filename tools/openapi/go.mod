@@ -2,6 +2,8 @@ module github.com/hearthd/hearth/tools/openapi
 
 go 1.26.0
 
+toolchain go1.26.12
+
 tool github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-openapiv2
 
 require (

@@ -2,6 +2,8 @@ module github.com/hearthd/hearth/test/bench/peers
 
 go 1.26.0
 
+toolchain go1.26.12
+
 require (
 	go.etcd.io/etcd/client/v3 v3.6.16
 	go.etcd.io/etcd/server/v3 v3.6.16
