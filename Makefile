@@ -104,27 +104,60 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
-CI_STEPS        := lint lint-languages generated site alerts test long python e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) lint-selftest long-worker macos flood month race e2e-long upgrade spark-long spark-doctests working-day packages vm-short ansible
-NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
+CI_STEPS      := lint lint-languages generated site alerts test long python e2e-short spark-short
+NIGHTLY_STEPS := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
+# make check-all consists of shards. Each must take at most 90 minutes on two cores, with empty caches.
+SHARDS         := ci race e2e day ansible doctests $(SPARK_PARTS:%=spark-%)
+shard_ci       := $(CI_STEPS)
+shard_race     := lint-selftest macos race
+shard_e2e      := long-worker flood month e2e-long upgrade
+shard_day      := working-day packages vm-short
+shard_ansible  := ansible
+shard_doctests := spark-doctests
+$(foreach part,$(SPARK_PARTS),$(eval shard_spark-$(part) := spark-long-$(part)))
+CHECK_ALL_STEPS := $(foreach shard,$(SHARDS),$(shard_$(shard)))
+
+SHARD  ?=
 STEPS  ?=
 FAILED ?=
-# $(call run_steps,ALL_STEPS) runs those of them that STEPS and FAILED select.
-run_steps = $(foreach step,$(filter-out $(1),$(STEPS)),$(error $(step) is not a step of make $@: choose from $(1)))\
-	tools/run-steps.sh $(if $(FAILED),--failed )$@ $(or $(STEPS),$(1))
+# Where the results are kept, by tree. Give a fresh clone the same directory, or a copy of it.
+STAMP_DIR ?= $(CACHE)/stamps
+export STAMP_DIR
+
+# $(call choose,WANTED,ALL,KIND) is WANTED, or ALL if that is empty.
+choose = $(foreach name,$(filter-out $(2),$(1)),$(error $(name) is not a $(3) of make $@: choose from $(2)))$(or $(1),$(2))
+chosen_shards = $(call choose,$(SHARD),$(SHARDS),shard)
+chosen_steps  = $(call choose,$(STEPS),$(foreach shard,$(chosen_shards),$(shard_$(shard))),step)
+# $(call with_shards,STEPS) writes each step as SHARD/STEP.
+with_shards = $(foreach shard,$(SHARDS),$(addprefix $(shard)/,$(filter $(1),$(shard_$(shard)))))
+
+# A step earns a stamp only with its default parameters. Any other may narrow it, unless it is known to be harmless.
+overridable := $(shell sed -nE 's/^(export )?([A-Z_]+) *\?=.*/\2/p' Makefile deploy/Makefile test/e2e/Makefile tools/common.mk)
+inherited    = $(foreach v,$(.VARIABLES),$(if $(findstring environment,$(origin $(v))),$(v)))
+parameters   = $(sort \
+	$(filter-out SHARD STEPS FAILED STAMP_DIR TEST_JOBS TIMEOUT GOTOOLCHAIN,$(given) \
+		$(filter $(overridable) HEARTH_E2E_% HEARTH_SIM_% HEARTH_TEST_% RAPID_% PYTEST_% UPDATE MAKEFILES,$(inherited))) \
+	$(if $(filter-out -trimpath -buildvcs=% -modcacherw -mod=% -p=%,$(shell $(GO) env GOFLAGS)),GOFLAGS) \
+	$(foreach flag,e i,$(if $(findstring $(flag),$(firstword -$(MAKEFLAGS))),-$(flag))))
+
+run_steps = GO=$(GO) tools/run-steps.sh $(if $(FAILED),--failed )--parameters='$(parameters)'
 
 ci check-all nightly: export STRICT_SKIPS = true
 ci check-all nightly: disk-tools
 
-ci: ## run what every change must pass; needs root (STEPS='lint long'; FAILED=1 reruns what has not passed)
-	@$(call run_steps,$(CI_STEPS))
+ci: ## run what every change must pass; needs root (STEPS='lint long'; FAILED=1 leaves out what this tree has passed)
+	@$(run_steps) $@ $(call choose,$(STEPS),$(CI_STEPS),step)
 
-check-all: ## run what a release must pass: ci, the race detector and every Spark test (STEPS, FAILED)
-	@$(call run_steps,$(CHECK_ALL_STEPS))
+check-all: ## run what a release must pass: ci, the race detector and every Spark test (SHARD=race, STEPS, FAILED, STAMP_DIR)
+	@trap 'echo; tools/stamps.sh report $(call with_shards,$(CHECK_ALL_STEPS)) || true' EXIT; \
+		$(run_steps) --one-tree $@ $(chosen_steps)
+
+check-status: ## print which steps of check-all this tree has passed, and fail unless it has passed all (SHARD, STAMP_DIR)
+	@tools/stamps.sh report $(call with_shards,$(chosen_steps))
 
 nightly: ## search for bugs, assert timings and test other Spark releases; needs an idle machine (STEPS, FAILED)
-	@$(call run_steps,$(NIGHTLY_STEPS))
+	@$(run_steps) $@ $(call choose,$(STEPS),$(NIGHTLY_STEPS),step)
 
 BUDGET   ?= 20m
 FUZZTIME ?= 10s
@@ -138,7 +171,7 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 
 # --- steps -------------------------------------------------------------------
 
-.PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps
+.PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps shards
 
 long_without_worker = $(filter-out ./workerd,$(call long_tests,$(PACKAGES)))
 
@@ -205,10 +238,13 @@ upgrade-plain:
 spark-all:
 	@$(MAKE) -C test/e2e spark
 
-spark-short spark-long spark-doctests working-day spark-compat chaos soak vm-short vm stress ansible:
+spark-short $(SPARK_PARTS:%=spark-long-%) spark-doctests working-day spark-compat chaos soak vm-short vm stress ansible:
 	@$(MAKE) -C test/e2e $@
 
-# For the scheduled workflow, which gives each step its own machine.
+# For the scheduled workflows, which give each shard and each nightly step its own machine.
+shards:
+	@echo $(SHARDS)
+
 nightly-steps:
 	@echo $(NIGHTLY_STEPS)
 
@@ -236,6 +272,7 @@ race-packages: $(TOOLS)/gotestsum cc
 race-cluster: $(TOOLS)/gotestsum cc
 	@$(TEST_ENV) HEARTH_SIM_FIRST_SEED=1 $(call race_test,$(call run,^TestSim(Spark|Chaos_RandomFaults)) ./test/testcluster)
 
+# The converters are generated in place. They get their old times back, because a step that changes files earns no stamp.
 generated: $(PROTO_TOOLS)
 	$(BUF) lint
 	@rm -rf $(CACHE)/proto && mkdir -p $(CACHE)/proto
@@ -243,8 +280,11 @@ generated: $(PROTO_TOOLS)
 	@for f in $$({ (cd $(CACHE)/proto && find proto -type f); find proto -name '*.pb.go' -o -name '*.swagger.json'; } | sort -u); do \
 		cmp -s $(CACHE)/proto/$$f $$f || { echo "$$f is not current: run make proto" >&2; exit 1; }; \
 	done
-	@before="$$(cksum $(CONVERTER_OUTPUT))"; $(GENERATE_CONVERTERS); \
-		[ "$$before" = "$$(cksum $(CONVERTER_OUTPUT))" ] || { echo "converters were out of date and have been regenerated: commit them" >&2; exit 1; }
+	@cp -p --parents $(CONVERTER_OUTPUT) $(CACHE)/proto; $(GENERATE_CONVERTERS)
+	@for f in $(CONVERTER_OUTPUT); do \
+		cmp -s $(CACHE)/proto/$$f $$f || { echo "converters were out of date and have been regenerated: commit them" >&2; exit 1; }; \
+		touch -r $(CACHE)/proto/$$f $$f; \
+	done
 	$(BUF) breaking --against proto/image.binpb
 	BUF_CACHE_DIR=$(CACHE)/buf tools/check-stored.sh $(TOOLS)/buf
 	$(GO) mod tidy -diff

@@ -134,6 +134,8 @@ SPARK_SMOKE    ?= 3.4.4 4.2.1 4.1.4
 SPARK_OLDEST   := 3.4.4
 # The release for targets that use only one.
 SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
+# The long Spark tests are divided into these parts, and each is a shard of make check-all. Add one when they grow.
+SPARK_PARTS    := 1 2 3 4
 
 .PHONY: install-spark java-tools
 java-tools: | install-spark # which installs Java

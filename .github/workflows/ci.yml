@@ -16,10 +16,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # make lint-languages reads the history of tools/lint/exempt.txt
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
-          check-latest: true
+          go-version-file: go.mod # its toolchain line
           cache-dependency-path: "**/go.sum"
       # The tests of deployments need root, and CI fails if they skip.
       - run: sudo chown -R root . && sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
@@ -32,10 +31,9 @@ jobs:
       CGO_ENABLED: "0"
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
-          check-latest: true
+          go-version-file: go.mod # its toolchain line
       - run: go build -o bin/hearth ./cmd/hearth
       - run: go test -short ./cmd/internal/{bundle,loginfile} ./cmd/internal/cli/{cluster,cmdutil,job,jobwatch,logs,operator,schedule,secret,spark,submit,user}
       - name: Smoke test

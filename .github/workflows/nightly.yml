@@ -28,25 +28,20 @@ jobs:
       fail-fast: false
       matrix:
         step: ${{ fromJSON(needs.plan.outputs.steps) }}
-        tier: [nightly]
-        include:
-          - tier: check-all
-            step: ""
-    name: ${{ matrix.tier }} ${{ matrix.step }}
+    name: ${{ matrix.step }}
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # Go derives the packages' version from the tags
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
-          check-latest: true
+          go-version-file: go.mod # its toolchain line
           cache-dependency-path: "**/go.sum"
       - name: Make room for Spark's releases, the tools and the build cache
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - name: Install the keys for the Debian images of the VMs
-        if: matrix.step == 'vm' || matrix.tier == 'check-all'
+        if: matrix.step == 'vm'
         run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring
       - name: Restore the corpus of earlier nights
         if: matrix.step == 'fuzz'
@@ -56,13 +51,13 @@ jobs:
           key: fuzz-${{ github.run_id }}
           restore-keys: fuzz-
       # The tests of deployments need root, and a tier fails if they skip.
-      - run: sudo chown -R root . && sudo env "PATH=$PATH" "HOME=$HOME" make ${{ matrix.tier }} STEPS=${{ matrix.step }}
+      - run: sudo chown -R root . && sudo env "PATH=$PATH" "HOME=$HOME" make nightly STEPS=${{ matrix.step }}
       - if: always()
         run: sudo chown -R "$USER" . ~/.cache
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.tier }}-${{ matrix.step }}
+          name: nightly-${{ matrix.step }}
           include-hidden-files: true
           path: |
             .cache/*.log

@@ -21,10 +21,9 @@ jobs:
         with:
           fetch-depth: 0 # Go derives the version from the tags
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod would select 1.26.0, which lacks the security fixes
-          check-latest: true
+          go-version-file: go.mod # its toolchain line
           cache: false # a release must not depend on what other runs have cached
       - run: make -C deploy release
       - run: make test

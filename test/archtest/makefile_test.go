@@ -54,6 +54,7 @@ func TestMakefile_RejectsWrongParameters(t *testing.T) {
 		"hunt BUDGT=1m":                "BUDGT is not a parameter",
 		"ci FAILED=yes":                "FAILED=yes: must be 1 or empty",
 		"ci STEPS=race":                "race is not a step of make ci",
+		"check-all SHARD=spark":        "spark is not a shard of make check-all",
 		"-C test/e2e short SECURE=no":  "SECURE=no: must be 1 or empty",
 		"-C test/bench run PAIRS=many": "PAIRS=many: must be a whole number",
 	} {
@@ -66,14 +67,18 @@ func TestMakefile_RejectsWrongParameters(t *testing.T) {
 
 // dryRun returns the output of make -n, without the parameters of the make that runs this test.
 func dryRun(args ...string) (string, error) {
+	out, err := dryRunCommand(args...).CombinedOutput()
+	return string(out), err
+}
+
+func dryRunCommand(args ...string) *exec.Cmd {
 	cmd := exec.Command("make", append([]string{"-n", "--no-print-directory", "-C", root}, args...)...)
 	for _, entry := range os.Environ() {
 		if goEnvironment.MatchString(entry) {
 			cmd.Env = append(cmd.Env, entry)
 		}
 	}
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return cmd
 }
 
 // goEnvironment matches the variables that go list needs to find itself, its modules and its cache.

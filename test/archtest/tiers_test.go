@@ -225,14 +225,20 @@ func topLevelPattern(word string) *regexp.Regexp {
 // tierCommands returns the go test commands of all steps of a tier.
 func tierCommands(t *testing.T, tier string) (commands []goTest) {
 	t.Helper()
-	_, steps, ok := strings.Cut(recipes(t, tier), "tools/run-steps.sh "+tier)
-	if !ok {
-		t.Fatalf("make %s does not call tools/run-steps.sh", tier)
-	}
-	for step := range strings.FieldsSeq(steps) {
+	for _, step := range tierSteps(t, tier) {
 		commands = append(commands, parseGoTests(step, recipes(t, step))...)
 	}
 	return commands
+}
+
+// tierSteps returns the steps that make runs for a tier.
+func tierSteps(t *testing.T, tier string, parameters ...string) []string {
+	t.Helper()
+	m := regexp.MustCompile(`tools/run-steps.sh --parameters='.*' (?:--one-tree )?` + tier + ` (.*)`).FindStringSubmatch(recipes(t, append(parameters, tier)...))
+	if m == nil {
+		t.Fatalf("make %s does not call tools/run-steps.sh", tier)
+	}
+	return strings.Fields(m[1])
 }
 
 // benchmarkCommands returns the go test commands of test/bench, whose tests are measurements.

@@ -139,25 +139,32 @@ spark-short: build rig-tools java-tools install-spark $(TOOLS)/gotestsum ## run 
 	@tools/install-spark.sh $(SPARK_OLDEST)
 	@$(call one_release_test,$(call run,$(SPARK_SHORT)))
 
-spark-long: export HEARTH_E2E_SPARK_SMOKE := $(SPARK_SECOND)
-spark-long: build spark-tools install-spark $(TOOLS)/gotestsum ## run the others on one release (SPARK_VERSION=x)
-	@tools/install-spark.sh $(SPARK_SECOND)
-	@$(MAKE) -C test/e2e --jobs 2 --keep-going spark-lane-1 spark-lane-2
-
 WORKING_DAY := ^TestSparkDeployment_WorkingDay
 
 working-day: build newer rig-tools install-spark $(TOOLS)/gotestsum ## run a team's day on a full cluster; needs root and half an hour
 	@HEARTH_E2E_NEWER=$(NEWER) $(call one_release_test,-run '$(WORKING_DAY)')
 
-# One test keeps about one core busy, so two processes share the tests.
+spark-long: ## run the others on one release, which takes hours; spark-long-1 runs the first part (SPARK_VERSION=x)
+	@$(MAKE) -C test/e2e --keep-going $(SPARK_PARTS:%=spark-long-%)
+
+# One test keeps about one core busy, so two processes share the tests of a part.
 FIRST_LANE := ^TestSpark(Deployment|Tools)_
+# $(call lane_test,FILTER) runs part $* of the long tests that grep's FILTER selects. The sorted tests are dealt out in
+# turn, so that every part gets its share of each topic, and a new test needs no entry here.
+lane_test = $(call one_release_test,-run '^($(shell grep -rhoP '^func \KTestSpark\w+' --include='*_test.go' $(ROOT)/test/e2e/spark | \
+	grep -vE '$(SPARK_SHORT)|$(WORKING_DAY)' | grep -E $(1) | LC_ALL=C sort | sed -n '$*~$(words $(SPARK_PARTS))p' | paste -sd'|'))$$')
 
-.PHONY: spark-lane-1 spark-lane-2
-spark-lane-1:
-	@$(call one_release_test,-run '$(FIRST_LANE)' -skip '$(SPARK_SHORT)|$(WORKING_DAY)')
+.PHONY: $(foreach target,long lane-a lane-b,$(SPARK_PARTS:%=spark-$(target)-%))
+$(SPARK_PARTS:%=spark-long-%): export HEARTH_E2E_SPARK_SMOKE := $(SPARK_SECOND)
+$(SPARK_PARTS:%=spark-long-%): spark-long-%: build spark-tools install-spark $(TOOLS)/gotestsum
+	@tools/install-spark.sh $(SPARK_SECOND)
+	@$(MAKE) -C test/e2e --jobs 2 --keep-going spark-lane-a-$* spark-lane-b-$*
 
-spark-lane-2:
-	@$(call one_release_test,-run '^TestSpark' -skip '$(FIRST_LANE)|$(SPARK_SHORT)')
+$(SPARK_PARTS:%=spark-lane-a-%): spark-lane-a-%:
+	@$(call lane_test,'$(FIRST_LANE)')
+
+$(SPARK_PARTS:%=spark-lane-b-%): spark-lane-b-%:
+	@$(call lane_test,-v '$(FIRST_LANE)')
 
 # ONLY is MODE/MODULE, such as job/rdd, connect or /catalog. The modes are job, switch and connect.
 spark-doctests: build venv-tools install-spark $(TOOLS)/gotestsum ## compare PySpark's doctests with stock Spark (ONLY=mode/module, SPARK_VERSION=x)

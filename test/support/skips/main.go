@@ -15,6 +15,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -80,6 +81,10 @@ func run(target, path string, strict bool, out io.Writer) error {
 // parseRules returns the patterns that list has for target.
 func parseRules(list, target string) ([]*regexp.Regexp, error) {
 	var rules []*regexp.Regexp
+	isTarget := func(pattern string) bool {
+		matched, _ := filepath.Match(pattern, target) // a malformed pattern allows nothing
+		return matched
+	}
 	previous := ""
 	for line := range strings.SplitSeq(list, "\n") {
 		hasReason := strings.HasPrefix(previous, "#")
@@ -96,7 +101,7 @@ func parseRules(list, target string) ([]*regexp.Regexp, error) {
 		if err != nil {
 			return nil, fmt.Errorf("allowed.txt: %w", err)
 		}
-		if slices.Contains(strings.Split(targets, ","), target) {
+		if slices.ContainsFunc(strings.Split(targets, ","), isTarget) {
 			rules = append(rules, rule)
 		}
 	}

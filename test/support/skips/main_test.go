@@ -35,6 +35,7 @@ func TestRun_FailsOnUnlistedSkip(t *testing.T) {
 		{"short", "runs in make ci or make check-all", true, false},
 		{"long", "runs in make ci or make check-all", true, true},
 		{"long", "runs in make nightly", true, false},
+		{"spark-lane-b-3", "runs in make nightly", true, false},
 		{"timed", "runs in make nightly", true, true},
 		{"short", "runs in make -C test/e2e soak", true, true},
 		{"race-packages", "virtual time outgrows the race detector", true, false},
