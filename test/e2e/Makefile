@@ -134,6 +134,8 @@ spark_gotest = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-tags e2e$(comma)sp
 # With HEARTH_E2E_SPARK, a run prints the capability matrix, and fails unless a TestSpark test has filled a cell of it.
 one_release_test = HEARTH_E2E_SPARK=$(SPARK_VERSION) $(call spark_gotest,$(1))
 
+# Creating the class cache would add over two minutes to make ci in a fresh clone.
+spark-short: export HEARTH_E2E_UNCACHED := 1
 spark-short: export HEARTH_E2E_SPARK_SMOKE := $(SPARK_OLDEST)
 spark-short: build rig-tools java-tools install-spark $(TOOLS)/gotestsum ## run those of make ci (SPARK_VERSION=x)
 	@tools/install-spark.sh $(SPARK_OLDEST)

@@ -18,8 +18,11 @@ import (
 	"github.com/hearthd/hearth/spark/launch"
 )
 
+// uncachedVariable turns ShareStartupCaches off, for a run with too few JVMs to repay the creation of the caches.
+const uncachedVariable = "HEARTH_E2E_UNCACHED"
+
 // startupCacheSources decide what the caches contain. A worker also replaces its caches for each new build of
-// Hearth's jar. The tests do not, because no class of that jar is cached, and each edit would cost a minute.
+// Hearth's jar. The tests do not, because no class of that jar is cached, and each edit would cost minutes.
 var startupCacheSources = []string{
 	"spark/jvm/startup/*",
 	"spark/jvm/core/src/main/java/io/hearthd/spark/startup/Training.java",
@@ -33,6 +36,9 @@ var startupCacheSources = []string{
 // worker's own code. Concurrent calls from several processes are safe.
 func ShareStartupCaches(t *testing.T, s SparkInstall) {
 	t.Helper()
+	if os.Getenv(uncachedVariable) != "" {
+		return
+	}
 	in, err := launch.Load(t.Context(), s.Home, CleanEnv(), func(*exec.Cmd) {})
 	if err != nil {
 		t.Fatal(err)
