@@ -135,10 +135,12 @@ with_shards = $(foreach shard,$(SHARDS),$(addprefix $(shard)/,$(filter $(1),$(sh
 # A step earns a stamp only with its default parameters. Any other may narrow it, unless it is known to be harmless.
 overridable := $(shell sed -nE 's/^(export )?([A-Z_]+) *\?=.*/\2/p' Makefile deploy/Makefile test/e2e/Makefile tools/common.mk)
 inherited    = $(foreach v,$(.VARIABLES),$(if $(findstring environment,$(origin $(v))),$(v)))
+# Most GOFLAGS only change how Go compiles. These choose which code or which tests run.
+selecting_goflags := run|skip|short|list|tags|exec|overlay|modfile|n|c
 parameters   = $(sort \
 	$(filter-out SHARD STEPS FAILED STAMP_DIR TEST_JOBS TIMEOUT GOTOOLCHAIN,$(given) \
 		$(filter $(overridable) HEARTH_E2E_% HEARTH_SIM_% HEARTH_TEST_% RAPID_% PYTEST_% UPDATE MAKEFILES,$(inherited))) \
-	$(if $(filter-out -trimpath -buildvcs=% -modcacherw -mod=% -p=%,$(shell $(GO) env GOFLAGS)),GOFLAGS) \
+	$(if $(shell $(GO) env GOFLAGS | grep -E '(^|[^[:alnum:]])-(test\.)?($(selecting_goflags))\b'),GOFLAGS) \
 	$(foreach flag,e i,$(if $(findstring $(flag),$(firstword -$(MAKEFLAGS))),-$(flag))))
 
 run_steps = GO=$(GO) tools/run-steps.sh $(if $(FAILED),--failed )--parameters='$(parameters)'

@@ -71,6 +71,8 @@ func TestMakefile_NamesTheParametersThatCostTheStamp(t *testing.T) {
 		{"SPARK_HOME=/opt/spark STRICT_SKIPS=false", "SHARD=ci STEPS=test FAILED=1 STAMP_DIR=/tmp TIMEOUT=1h TEST_JOBS=1", ""},
 		{"", "RUN=x ONLY=y PACKAGES= SPARK_VERSION=4.0.5 STRICT_SKIPS=false", "ONLY PACKAGES RUN SPARK_VERSION STRICT_SKIPS"},
 		{"RUN=x UPGRADE_FROM=v1 PACKAGES_FOR=amd64 PYTEST_ADDOPTS=-x", "", "PACKAGES_FOR PYTEST_ADDOPTS RUN UPGRADE_FROM"},
+		{"GOFLAGS=-ldflags=-w", "", ""},
+		{"GOFLAGS=--test.run=X", "", "GOFLAGS"},
 		{"GOFLAGS=-short", "--ignore-errors RAPID_CHECKS=1", "-i GOFLAGS RAPID_CHECKS"},
 	} {
 		cmd := dryRunCommand(append(strings.Fields(tc.args), "check-all")...)
