@@ -49,6 +49,7 @@ def name_of_entry(path: Any, dir_fd: int) -> Optional[str]:
 
 
 def name_of_real_path(path: str) -> Optional[str]:
+    """Takes an absolute path whose directories are no links."""
     name = os.path.relpath(path, os.path.realpath(PROJECT))
     return None if name.split("/")[0] in ("..", ".hearth") else name
 
