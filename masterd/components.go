@@ -180,6 +180,9 @@ func (m *Master) wireLeader() {
 		SparkSecret: func(ref model.ExecutorRef) model.Secret {
 			return m.access.LaunchSparkSecret(ref) // wireACL runs later
 		},
+		DecryptValues: func(v *fsm.View, j *model.Job) (map[string]model.Secret, error) {
+			return m.cluster.Secrets.DecryptValues(v, j) // wireServices runs later
+		},
 	}
 	m.leader = leader.NewRunner(leader.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub, GRPCAddr: m.directory.GRPCAddr,
@@ -285,6 +288,7 @@ func (m *Master) wireServices() {
 		KeyFile: m.cfg.SecretsKeyFile, Secured: m.usersHaveCredentials(),
 		View: view, Committer: committer, CatchUp: m.access.CatchUp, Log: m.log,
 	}
+	m.cluster.Secrets = secrets
 	m.monitor.CheckSecretKeys = func() error {
 		if err := secrets.CheckKeys(); err != nil {
 			return fmt.Errorf("this master cannot decrypt secrets: %w", err)
@@ -292,7 +296,9 @@ func (m *Master) wireServices() {
 		return m.local.CompareSecretsKeys(m.monitor.Masters())
 	}
 	resubmitter := endpoint.Resubmitter{View: view, Uploads: m.uploads}
-	schedules := &endpoint.ScheduleService{Views: m.views, Committer: committer, Prepare: resubmitter.Prepare}
+	schedules := &endpoint.ScheduleService{
+		Views: m.views, Committer: committer, Secrets: secrets, Prepare: resubmitter.Prepare,
+	}
 	m.services = rpc.Services{
 		Cluster: m.cluster,
 		Workers: m.leader,
@@ -311,7 +317,7 @@ func (m *Master) wireServices() {
 			Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log,
 		},
 		UserServers: &endpoint.UserServerService{
-			Addr: m.GRPCAddr(), View: view, Views: m.views, Committer: committer,
+			Addr: m.GRPCAddr(), View: view, Views: m.views, Committer: committer, Secrets: secrets,
 			Leader: m.leader, Cluster: m.cluster, CatchUp: m.access.CatchUp,
 			ConnectSpec: m.userServers.ConnectSpec, HistorySpec: m.userServers.HistorySpec,
 			ChooseIdle: m.userServers.ChooseIdle,

@@ -19,6 +19,9 @@ const (
 	CapabilityPython = CapabilityPrefix + "python-env"
 	// CapabilitySecrets means that the worker may receive secrets: it separates users, or need not.
 	CapabilitySecrets = CapabilityPrefix + "secrets"
+	// CapabilityEncryptedValues means that the worker fetches the clear text of a spec's encrypted values. No job
+	// requires it, because the leader decrypts them for the other workers.
+	CapabilityEncryptedValues = CapabilityPrefix + "encrypted-values"
 	// CapabilitySandbox means that work has a private /tmp and /dev/shm, and does not see other users' processes.
 	CapabilitySandbox = CapabilityPrefix + "sandbox"
 )

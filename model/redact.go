@@ -144,7 +144,7 @@ func isSecret(name, value string) bool {
 		return false
 	}
 	curlLogin := userFlag(name) && userAndPassword.MatchString(value)
-	return secretNamed(name) || curlLogin
+	return secretNamed(name) || curlLogin || IsEncrypted(value)
 }
 
 func userFlag(name string) bool { return name == "-u" || name == "--user" }

@@ -34,7 +34,7 @@ const (
 
 // StoredSecret is the replicated record of a secret of a user or a group, or of a webhook. It is immutable.
 type StoredSecret struct {
-	Owner       string // a QualifiedName, a GroupOwner or WebhookOwner
+	Owner       string // a QualifiedName, a GroupOwner, WebhookOwner or JobKeysOwner
 	Name        string
 	KeyID       string // of the key that encrypted the value
 	Ciphertext  []byte
@@ -181,11 +181,20 @@ func SecretHint(env []string, properties map[string]string) string {
 	}
 	var names []string
 	for _, entry := range entries {
-		name, value, _ := strings.Cut(entry, "=")
-		if redactArgument(entry) != entry && !strings.HasPrefix(value, "/") && !strings.Contains(value, "${env:") {
+		if name, value, _ := strings.Cut(entry, "="); mayHoldPassword(name, value) {
 			names = append(names, PrintableName(name))
 		}
 	}
+	return secretHint(names)
+}
+
+func mayHoldPassword(name, value string) bool {
+	entry := name + "=" + value
+	refersToOne := strings.HasPrefix(value, "/") || strings.Contains(value, "${env:")
+	return redactArgument(entry) != entry && !refersToOne && !IsEncrypted(value)
+}
+
+func secretHint(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}

@@ -12,9 +12,9 @@ import (
 func TestSubmit_SecretsAndPasswordHint(t *testing.T) {
 	k := &fakeActions{}
 	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/jobs",
-		body(`{"command": ["true"], "secrets": {"DB": "db"}, "env": {"PGPASSWORD": "x"}}`))
+		body(`{"command": ["true"], "secrets": {"DB": "db"}, "env": {"DB_PASSWORD": "x"}}`))
 	wants(t, model.FormatSecrets(k.spec.Secrets), "DB=db")
-	wants(t, w.Header().Get("Hearth-Warning"), "PGPASSWORD may hold a password")
+	wants(t, w.Header().Get("Hearth-Warning"), "DB_PASSWORD may hold a password")
 
 	spec, warning, err := specOf(&apiv1.SubmitRequest{
 		Spark:   &apiv1.SparkApplication{Resource: "file:/a.py", Conf: map[string]string{"spark.a.password": "x"}},

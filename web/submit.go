@@ -7,6 +7,7 @@ import (
 	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 const (
@@ -34,7 +35,7 @@ func specOf(
 		return sparkSpecOf(in, spec.Files, cluster, sparkDefaults)
 	}
 	spec.User = anonymousUser
-	return spec, model.SecretHint(spec.Command.Env, nil), spec.Validate()
+	return spec, sparkconf.PasswordHint(spec.Command.Env, nil), spec.Validate()
 }
 
 func invalid(format string, args ...any) error {

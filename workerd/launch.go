@@ -48,6 +48,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).resolveAccount},
 		{run: (*launching).probeDriver},
 		{run: (*launching).fetchSecrets},
+		{run: (*launching).decryptValues},
 		{run: (*launching).fetchArtifacts}, // the copies stay until the application ends
 		{run: (*launching).preparePython},  // the environment stays until the cleaner removes it
 		{run: (*launching).endFetch},
@@ -77,6 +78,7 @@ type launching struct {
 	*agent
 	ref     model.ExecutorRef
 	request *wire.LaunchRequest
+	fetches bool // reconcile.NeedsFetch of the request before decryptValues
 
 	user         *account.Account        // set by resolveAccount
 	driverAddr   netip.AddrPort          // set by probeDriver
@@ -108,7 +110,7 @@ func (a *agent) runLaunch(ctx context.Context, request *wire.LaunchRequest) {
 		request = new(*request)
 		request.Spec.Command = command
 	}
-	l := &launching{agent: a, ref: request.Ref, request: request}
+	l := &launching{agent: a, ref: request.Ref, request: request, fetches: reconcile.NeedsFetch(request)}
 	for _, step := range launchSteps() {
 		if err := step.run(l, ctx); errors.Is(err, errReportedElsewhere) {
 			return
@@ -279,7 +281,7 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 // endFetch follows the steps that download or build something. It ends the launch if a planned restart has begun
 // meanwhile, because the next worker process will repeat it.
 func (l *launching) endFetch(ctx context.Context) error {
-	if !reconcile.NeedsFetch(l.request) {
+	if !l.fetches {
 		return nil
 	}
 	proceed := false

@@ -26,7 +26,7 @@ const (
 // them. They are not in the launch request, which the journal may store. While no master can, the process stays
 // LAUNCHING and shows why. After secretsTimeout it is LOST, which uses no retry.
 func (l *launching) fetchSecrets(ctx context.Context) (err error) {
-	if len(l.request.Spec.Secrets) == 0 {
+	if !l.request.Spec.NeedsDecryption() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, secretsTimeout)
@@ -63,6 +63,18 @@ func (l *launching) secretsFrom(ctx context.Context, addr string) (map[string]mo
 	ctx, cancel := context.WithTimeout(ctx, secretsCallTimeout)
 	defer cancel()
 	return rpc.AccessClient(conn).ProcessSecrets(ctx, l.ref, l.request.Secret)
+}
+
+// decryptValues is the launch step that puts the clear text of encrypted values into a copy of the request. The table
+// keeps the original, which the journal may store.
+func (l *launching) decryptValues(context.Context) error {
+	decrypted, complete := l.request.Spec.Decrypted(l.secrets)
+	if !complete {
+		return errors.New("the master has not decrypted all keys of the job; submit it again with the keys themselves")
+	}
+	l.request = new(*l.request)
+	l.request.Spec.ProcessSpec = decrypted
+	return nil
 }
 
 func (l *launching) placeSecrets(context.Context) error {

@@ -400,7 +400,8 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		hostname = w.cfg.Advertise
 	}
 	labels := w.labels(p, p.spark.Installed)
-	reserved := len(model.Capabilities()) + len([]string{model.TimeZoneLabel, sparkconf.KeytabCapability})
+	others := []string{model.TimeZoneLabel, sparkconf.KeytabCapability, model.CapabilityEncryptedValues}
+	reserved := len(model.Capabilities()) + len(others)
 	if most := model.MaxLabels - reserved; len(labels) > most {
 		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), most)
 	}

@@ -34,6 +34,7 @@ type ClusterService struct {
 	Hub       *watch.Hub
 	Gossip    Gossip
 	Uploads   Uploads
+	Secrets   *SecretService
 	Archive   Archive
 	Conn      func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	Log       hclog.Logger
@@ -54,6 +55,10 @@ func (s *ClusterService) SubmitJob(
 			call.Credential + " cannot submit a driver, only register applications: " + model.DriverTokenFix)
 	}
 	sizing, err := s.prepareSpec(ctx, call, &spec)
+	if err != nil {
+		return api.SubmitJobResponse{}, err
+	}
+	spec, err = s.Secrets.encryptKnownKeys(ctx, call, spec)
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}

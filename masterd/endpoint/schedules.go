@@ -29,6 +29,7 @@ const (
 type ScheduleService struct {
 	Views     *Views
 	Committer *Committer
+	Secrets   *SecretService
 	Prepare   recurring.Preparer
 }
 
@@ -63,7 +64,9 @@ func (s *ScheduleService) SetSchedule(
 	if err != nil {
 		return api.SetScheduleResponse{}, err
 	}
-	set := &replogv1.SetSchedule{Submission: submission, Cron: strings.Join(strings.Fields(req.Cron), " ")}
+	set := &replogv1.SetSchedule{
+		Submission: codec.SpecToProto(submission), Cron: strings.Join(strings.Fields(req.Cron), " "),
+	}
 	set.After = model.TrimText(req.After, model.MaxNameBytes)
 	var old *model.NamedJob
 	res, err := s.commit(ctx, call, func() (_ *replogv1.Command, err error) {
@@ -89,7 +92,7 @@ func (s *ScheduleService) SetSchedule(
 		// The other problems would have failed the submission.
 		resp.Schedule.Problems = append(resp.Schedule.Problems, s.Views.checker(v).obstacles(j).texts...)
 	}
-	resp.ActiveRuns, resp.Warning = activeRuns(v, key), v.SecretsWarning(key, &req.Submission)
+	resp.ActiveRuns, resp.Warning = activeRuns(v, key), specWarning(v, key, &submission)
 	return resp, nil
 }
 
@@ -107,16 +110,17 @@ func activeRuns(v *fsm.View, key model.JobKey) (active []model.JobID) {
 // checkSubmission returns what a schedule stores, after it has prepared a copy as for a run.
 func (s *ScheduleService) checkSubmission(
 	ctx context.Context, call rpc.CallInfo, key model.JobKey, spec model.JobSpec,
-) (*replogv1.JobSpec, error) {
+) (model.JobSpec, error) {
 	spec.User, spec.PythonLock, spec.ScheduledTime = userOf(call, spec.User), "", ""
 	fitFeatureLevel(s.Views.View(), &spec)
 	if err := spellZones(&spec); err != nil {
-		return nil, err
+		return model.JobSpec{}, err
 	}
 	spec.TimeZone = "" // each run gets the schedule's
-	stored := codec.SpecToProto(spec)
-	_, err := s.Prepare(ctx, key, new(spec.Clone()))
-	return stored, err
+	if _, err := s.Prepare(ctx, key, new(spec.Clone())); err != nil {
+		return model.JobSpec{}, err
+	}
+	return s.Secrets.encryptKnownKeys(ctx, call, spec)
 }
 
 // planSubmission returns the job's current schedule, if any, and the move to the new one. If new times would cost a

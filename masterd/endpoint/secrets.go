@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
@@ -62,8 +63,12 @@ func (s *SecretService) allKeys() (*secretkeys.Set, error) {
 			continue
 		}
 		otherwise := "delete the secrets that need it"
-		if secret.IsWebhook() {
+		switch secret.Owner {
+		case model.WebhookOwner:
 			otherwise = "run `hearth webhook set " + secret.Name + "` again"
+		case model.JobKeysOwner:
+			otherwise = fmt.Sprintf("run `hearth secret delete --user '%s' %s`, after which users must submit their "+
+				"schedules with keys or keytabs again", secret.Owner, secret.Name)
 		}
 		return nil, fmt.Errorf("secrets.key_file lacks key %s; an operator must restore it, or %s",
 			secret.KeyID, otherwise)
@@ -158,6 +163,9 @@ func (s *SecretService) Secrets(ctx context.Context, page api.Page) (out api.Sec
 	out.Secrets, out.NextPageToken, err = list[*model.StoredSecret, api.SecretView]{
 		name: "secrets", from: v.SecretsFrom,
 		matches: func(secret *model.StoredSecret) bool {
+			if secret.Owner == model.JobKeysOwner { // it is no user's, and deleting it would break schedules
+				return false
+			}
 			if caller.Role == model.RoleOperator || secret.Owner == caller.QualifiedName() {
 				return true
 			}
@@ -204,7 +212,7 @@ func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 
 // ProcessSecrets decrypts the secrets of a process for its worker. Any master may serve it: one that has
 // applied the placement has applied every earlier change of a secret or of a group's members. The result omits
-// the optional secrets that the owner lacks.
+// the optional secrets that the owner lacks. It also has the result of DecryptValues, whose keys are no valid names.
 func (s *SecretService) ProcessSecrets(
 	ctx context.Context, ref model.ExecutorRef, credential model.Secret,
 ) (map[string]model.Secret, error) {
@@ -227,7 +235,11 @@ func (s *SecretService) ProcessSecrets(
 		}
 		clear(targets)
 	}
-	loadKeys, values := sync.OnceValues(s.loadKeys), map[string]model.Secret{}
+	values, err := s.DecryptValues(v, j)
+	if err != nil || len(j.Spec.Secrets) == 0 {
+		return values, err
+	}
+	loadKeys := sync.OnceValues(s.loadKeys)
 	for _, target := range slices.Sorted(maps.Keys(targets)) {
 		secret, err := v.SecretFor(j.JobKey(), targets[target])
 		if err != nil && required[target] != "" {
@@ -260,7 +272,13 @@ func secretsWarning(v *fsm.View, id model.JobID) string {
 	if !ok {
 		return ""
 	}
-	return v.SecretsWarning(j.JobKey(), &j.Spec)
+	return specWarning(v, j.JobKey(), &j.Spec)
+}
+
+// specWarning names the optional secrets that a stored spec lacks, and the keys that it holds in clear.
+func specWarning(v *fsm.View, key model.JobKey, spec *model.JobSpec) string {
+	warnings := []string{v.SecretsWarning(key, spec), spec.ClearKeysWarning()}
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; ")
 }
 
 // launchingWorker returns the worker of a process that has yet to run, if the caller has that worker's

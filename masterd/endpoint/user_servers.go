@@ -25,6 +25,7 @@ type UserServerService struct {
 	View      func() *fsm.View
 	Views     *Views
 	Committer *Committer
+	Secrets   *SecretService
 	Leader    Leader
 	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
 	ConnectSpec func(user string, properties map[string]string) (model.JobSpec, error)
@@ -74,7 +75,19 @@ func (s *UserServerService) StartConnectServer(
 	if err != nil {
 		return api.SubmitJobResponse{}, err
 	}
-	existing, kept := servers.Split(v.Job, props, req.Restart && !req.IgnoreSaved)
+	spec, err = s.Secrets.encryptKnownKeys(ctx, call, spec)
+	if err != nil {
+		return api.SubmitJobResponse{}, err
+	}
+	saves, reusable := req.Restart && !req.IgnoreSaved, servers
+	if saves {
+		reusable = nil // so that saved properties from before an upgrade are encrypted too
+	}
+	props, err = s.Secrets.encryptConnectProperties(ctx, call, props, reusable)
+	if err != nil {
+		return api.SubmitJobResponse{}, err
+	}
+	existing, kept := servers.Split(v.Job, props, saves)
 	var evict model.JobID
 	if len(kept) >= model.MaxConnectServers {
 		evict, err = s.ChooseIdle(ctx, kept)

@@ -66,6 +66,8 @@ type Deps struct {
 	Conn    func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	// SparkSecret returns the wire.LaunchRequest.SparkSecret of a Spark process.
 	SparkSecret func(model.ExecutorRef) model.Secret
+	// DecryptValues returns the clear text of each encrypted value in a job's wire.LaunchSpec.
+	DecryptValues func(*fsm.View, *model.Job) (map[string]model.Secret, error)
 	// ReportStats takes a worker's sample, and returns the length of a wire.StatsPause, or 0. It must not block.
 	ReportStats func(model.WorkerID, wire.WorkerStats) time.Duration
 }

@@ -197,7 +197,7 @@ func (o *syncPass) request(e *model.Executor) {
 			if spec, ok := launchSpec(o.v, e.Job); ok {
 				had.launched = o.now
 				had.locked = spec.PythonLock != ""
-				launch := s.launch(o.fence, spec, e)
+				launch := s.launch(o.fence, o.readableSpec(spec, e.Job), e)
 				launch.Generation = o.v.Generation(launch.Owner) // a later view could have the owner's removal
 				launch.OwnerUnlinked = o.v.Settings().Unlinked(launch.Owner)
 				o.list = append(o.list, wire.WorkerDown{Launch: launch})
@@ -210,6 +210,23 @@ func (o *syncPass) request(e *model.Executor) {
 		}
 	})
 	s.open[ref] = had
+}
+
+// readableSpec decrypts the values of spec for an older worker, which does not fetch them itself. If the leader cannot
+// do that, the added capability makes the worker refuse the launch, which uses no retry.
+func (o *syncPass) readableSpec(spec wire.LaunchSpec, id model.JobID) wire.LaunchSpec {
+	if o.worker.Offer.Labels[model.CapabilityEncryptedValues] != "" || len(spec.EncryptedValues()) == 0 {
+		return spec
+	}
+	j, _ := o.v.Job(id) // launchSpec has found it
+	values, err := o.s.m.DecryptValues(o.v, j)
+	if decrypted, complete := spec.Decrypted(values); complete {
+		spec.ProcessSpec = decrypted
+		return spec
+	}
+	o.s.m.Log.Warn("cannot decrypt a job's keys for an older worker", "job", id, "worker", o.worker.ID, "err", err)
+	spec.Require = model.WithCapability(spec.Require, model.CapabilityEncryptedValues)
+	return spec
 }
 
 // launchDue reports whether the worker may lack e's launch request, or the Python lock that completes it.

@@ -28,7 +28,8 @@ type Set struct {
 	// Primary is the ID of the key that encrypts.
 	Primary string
 
-	keys map[string]cipher.AEAD // by ID
+	keys    map[string]cipher.AEAD  // by ID
+	jobKeys map[string]model.Secret // the material of each key's JobKey, by ID
 }
 
 // Load reads a private file with one base64 key per line. The first is the primary key.
@@ -69,7 +70,7 @@ func read(path string) (string, error) {
 }
 
 func parse(path, text string) (*Set, error) {
-	set := &Set{keys: map[string]cipher.AEAD{}}
+	set := &Set{keys: map[string]cipher.AEAD{}, jobKeys: map[string]model.Secret{}}
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
 		if err != nil || len(key) != keyBytes {
@@ -83,6 +84,10 @@ func parse(path, text string) (*Set, error) {
 		sum := sha256.Sum256(key)
 		id := hex.EncodeToString(sum[:6])
 		set.keys[id], err = cipher.NewGCMWithRandomNonce(block)
+		if err != nil {
+			return nil, err
+		}
+		set.jobKeys[id], err = deriveJobKey(key)
 		if err != nil {
 			return nil, err
 		}
@@ -110,14 +115,17 @@ func (set *Set) Decrypt(s *model.StoredSecret) (model.Secret, error) {
 		return model.Secret(s.Ciphertext), nil
 	}
 	if !set.Has(s.KeyID) {
-		return "", fmt.Errorf("%w: secrets.key_file lacks key %s; an operator must restore it",
-			model.ErrUnavailable, s.KeyID)
+		return "", errLacksKey(s.KeyID)
 	}
 	value, err := set.keys[s.KeyID].Open(nil, nil, s.Ciphertext, associatedData(s))
 	if err != nil {
 		return "", fmt.Errorf("%w: secret %s of %s is corrupt; set it again", model.ErrRejected, s.Name, s.Owner)
 	}
 	return model.Secret(value), nil
+}
+
+func errLacksKey(id string) error {
+	return fmt.Errorf("%w: secrets.key_file lacks key %s; an operator must restore it", model.ErrUnavailable, id)
 }
 
 // associatedData keeps an edited backup from giving the ciphertext of one user or group to another.

@@ -63,6 +63,8 @@ type peer struct {
 	master message.Address
 	// expected is the registration that the peer sent or was dialed for, or nil.
 	expected *model.JobSpec
+	// leadersWarning is that of the response to the peer's registration.
+	leadersWarning string
 	// app is the application whose driver uses this connection as its master.
 	app model.JobID
 	// sentKill is set once the peer has asked to kill a driver.

@@ -105,6 +105,7 @@ func (g *Gateway) submit(ctx context.Context, c *conn, spec model.JobSpec, attem
 	if err != nil {
 		return nil, err
 	}
+	c.update(func(p *peer) { p.leadersWarning = resp.Warning })
 	return &model.Job{ID: resp.Job, Token: resp.Token, Spec: spec, Credential: model.SparkCredential(token)}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/jvm"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // revokedReason ends an application whose secret may be in the wrong hands.
@@ -103,9 +104,11 @@ func (l *link) guardHint() string {
 }
 
 // secretHint names the executor variables that seem to hold a password. Cluster mode has done so at submission.
-func (l *link) secretHint() string {
+// ofLeader is the warning in the leader's response to the registration.
+func (l *link) secretHint(ofLeader string) string {
 	if model.IsDriver(model.JobID(l.credential)) {
 		return ""
 	}
-	return strings.Replace(model.SecretHint(l.spec.Command.Env, nil), "--secret", model.SparkSecretsProperty, 1)
+	hints := strings.Trim(sparkconf.PasswordHint(l.spec.Command.Env, nil)+"; "+ofLeader, "; ")
+	return strings.ReplaceAll(hints, "--secret", model.SparkSecretsProperty)
 }

@@ -33,8 +33,12 @@ func TestGuardHint_NamesTheMissingAgent(t *testing.T) {
 
 func TestSecretHint_NamesPropertyInClientMode(t *testing.T) {
 	var l link
-	l.spec.Command.Env = []string{"PGPASSWORD=hunter2"}
-	if got := l.secretHint(); !strings.HasPrefix(got, "PGPASSWORD may") || !strings.HasSuffix(got, model.SparkSecretsProperty) {
+	l.spec.Command.Env = []string{"DB_PASSWORD=hunter2", "AWS_SECRET_ACCESS_KEY=encrypted"}
+	if got := l.secretHint(""); !strings.HasPrefix(got, "DB_PASSWORD may") || !strings.HasSuffix(got, model.SparkSecretsProperty) {
 		t.Errorf("got %q, want the variable and %s", got, model.SparkSecretsProperty)
+	}
+	l.spec.Command.Env = nil
+	if got, want := l.secretHint("use --secret"), "use "+model.SparkSecretsProperty; got != want {
+		t.Errorf("with a warning of the leader: got %q, want %q", got, want)
 	}
 }

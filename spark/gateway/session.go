@@ -168,7 +168,8 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 	p := c.state()
 	c.send(p.dialect.RegisteredApplication(string(l.id), p.master))
 	warnings := []string{
-		l.guardHint(), l.secretHint(), l.sizeHint(), l.zoneHint(), l.g.cfg.Drivers.Workers().Warning(l.spec.Require),
+		l.guardHint(), l.secretHint(p.leadersWarning), l.sizeHint(), l.zoneHint(),
+		l.g.cfg.Drivers.Workers().Warning(l.spec.Require),
 	}
 	for _, warning := range warnings {
 		if warning != "" {

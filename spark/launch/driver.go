@@ -154,6 +154,11 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 		props[model.SparkSecretsProperty] = model.FormatSecrets(o.Spec.Secrets)
 		guard.RedactSecrets(props, o.Spec.Secrets)
 	}
+	keys := maps.Clone(submitted) // the masters archive the event log
+	maps.DeleteFunc(keys, func(name, value string) bool { return !model.IsKnownKey(name, value) })
+	if len(keys) > 0 {
+		guard.RedactSecrets(props, keys)
+	}
 	secret := node.SecretOf(o)
 	if secret == "" {
 		props["spark.executorEnv."+model.SparkDriverVar] = o.Ref.String()

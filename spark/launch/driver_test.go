@@ -298,3 +298,10 @@ func TestDriver_PathDoesNotTakeUDFsOutOfTheirEnvironment(t *testing.T) {
 	_, written := driverOf(t, testInstallation(), o, Node{})
 	diff(t, "PATH", written["spark.executorEnv.PATH"], "")
 }
+
+func TestDriver_MasksKnownKeysThatSparkDoesNot(t *testing.T) {
+	_, written := driverOf(t, testInstallation(), driverRequest(props{"spark.hadoop.fs.azure.account.key": "x"}), Node{})
+	if pattern := written["spark.redaction.regex"]; !strings.Contains(pattern, `fs\.azure\.account\.key$`) {
+		t.Errorf("%q does not mask the key", pattern)
+	}
+}

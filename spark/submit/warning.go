@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // placeholder is a value that the REST server of Spark 4 replaces with a variable of the master.
@@ -38,7 +38,7 @@ func (r Request) Warning() string {
 	if foreign := r.foreignWarning(); foreign != "" {
 		warnings = append(warnings, foreign)
 	}
-	if hint := model.SecretHint(r.driverEnv(), r.driverProperties()); hint != "" {
+	if hint := sparkconf.PasswordHint(r.driverEnv(), r.driverProperties()); hint != "" {
 		warnings = append(warnings, hint)
 	}
 	return strings.Join(warnings, "; ")

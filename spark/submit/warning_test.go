@@ -18,3 +18,12 @@ func TestWarning_NamesSettingsWithoutEffect(t *testing.T) {
 		t.Errorf("got %q, want no warning", got)
 	}
 }
+
+func TestWarning_NamesOnlyPasswordsThatStayInClear(t *testing.T) {
+	t.Parallel()
+	r := jar("spark.security.credentials.retryWait=5s", "spark.hadoop.fs.s3a.secret.key=x", "spark.db.password=x")
+	r.Env = map[string]string{"AWS_SECRET_ACCESS_KEY": "x"}
+	if got, want := r.Warning(), "spark.db.password may hold a password"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want it to start with %q", got, want)
+	}
+}

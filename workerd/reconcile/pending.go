@@ -31,7 +31,7 @@ type pendingFetch struct {
 // NeedsFetch reports whether a launch may have to download or build something first. Such a launch must call Proceed
 // before it starts its process.
 func NeedsFetch(req *wire.LaunchRequest) bool {
-	return len(req.Spec.Artifacts) > 0 || req.Spec.Python != nil || req.Spec.UsesSpark() || len(req.Spec.Secrets) > 0
+	return len(req.Spec.Artifacts) > 0 || req.Spec.Python != nil || req.Spec.UsesSpark() || req.Spec.NeedsDecryption()
 }
 
 // Proceed records that ref's downloads are complete and reports whether to start its process now. It returns false if

@@ -42,6 +42,8 @@ type Archive struct {
 	// Roots are directories of the project from which Python imports, such as that of the job's script. Write adds
 	// those of the packages. The project's own directory and src need no entry, but come after all libraries.
 	Roots []string
+	// Apart names the files of Listing that are sent outside the zip file.
+	Apart []string
 }
 
 // Write creates the zip file. The same contents give the same bytes, so that masters, workers and notebooks recognize
@@ -55,6 +57,9 @@ func (a *Archive) Write(location string) (err error) {
 	w := newZipWriter(buffered)
 	defer func() { err = errors.Join(err, w.out.Close(), buffered.Flush(), file.Close()) }()
 	for _, name := range a.Listing.sentNames() {
+		if slices.Contains(a.Apart, name) {
+			continue
+		}
 		if err := w.addFrom(localDir(a.Rules.dir), name, name); err != nil {
 			return err
 		}

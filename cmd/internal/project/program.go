@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/internal/usertext"
@@ -42,12 +43,17 @@ func FindModule(dir, module string) (found bool, err error) {
 	return false, nil
 }
 
-// SentFiles returns the local paths of the files that are sent.
-func (a *Archive) SentFiles() (paths []string) {
-	for _, name := range a.Listing.sentNames() {
-		paths = append(paths, filepath.Join(a.Rules.dir, name))
-	}
-	return paths
+// IncludedKeytabs returns the names of the keytabs that are sent, because the user has included each by its name.
+func (a *Archive) IncludedKeytabs() []string {
+	return slices.DeleteFunc(a.Listing.sentNames(), func(name string) bool {
+		return !slices.Contains(a.Rules.included, name) || !IsKeytabFile(filepath.Join(a.Rules.dir, name))
+	})
+}
+
+// IsKeytabFile reports whether a file is a keytab. One of over 1 MiB is data that only starts like a keytab.
+func IsKeytabFile(location string) bool {
+	data, _ := usertext.ReadFileBytes(location, 1<<20)
+	return model.IsKeytab(data)
 }
 
 // Code returns the text of the Python files that are sent, except for tests.

@@ -1,7 +1,6 @@
 package project
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/internal/usertext"
+	"github.com/hearthd/hearth/model"
 )
 
 // Reason says why a file or directory stays on this machine. It is empty for one that is sent.
@@ -285,7 +285,7 @@ func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool
 	}
 	defer func() { _ = file.Close() }()
 	data, _ := io.ReadAll(file)
-	if IsKeytab(data) {
+	if model.IsKeytab(data) {
 		return true
 	}
 	text := usertext.Lenient(data)
@@ -294,12 +294,6 @@ func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool
 	}
 	// Without its NUL bytes, ASCII can be found in any encoding, even in a file that mixes several.
 	return hasCredentialText(text) || hasCredentialText(strings.ReplaceAll(string(data), "\x00", ""))
-}
-
-// IsKeytab reports whether data starts like a Kerberos keytab: with the format's version, and the length of an entry,
-// which is negative if the entry was removed.
-func IsKeytab(data []byte) bool {
-	return bytes.HasPrefix(data, []byte("\x05\x02\x00\x00")) || bytes.HasPrefix(data, []byte("\x05\x02\xff\xff"))
 }
 
 func isCode(name string) bool { return path.Ext(name) == ".py" }

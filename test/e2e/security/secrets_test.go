@@ -44,7 +44,7 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 	if out := c.As(t, bob, "secret", "list").WantCode(t, 0).Stdout; strings.Contains(out, "ann") {
 		t.Errorf("bob lists ann's secrets:\n%s", out)
 	}
-	c.As(t, ann, "submit", "--secret", "DB="+secretValue, "--env", "PGPASSWORD=x", "true").WantStderr(t, "PGPASSWORD may hold", "has no secret")
+	c.As(t, ann, "submit", "--secret", "DB="+secretValue, "--env", "DB_PASSWORD=x", "true").WantStderr(t, "DB_PASSWORD may hold", "has no secret")
 
 	key := filepath.Join(c.Dir, "secrets.key")
 	keygen := func(file string) string {
@@ -113,4 +113,50 @@ func TestSecrets_ReachOnlyTheProcess(t *testing.T) {
 	e2e.Eventually(t, e2e.SettleWithin, "use is audited", func() string {
 		return e2e.MissingAudit(c.AuditLog(t, c.Masters[0]), []string{"ann: set secret ann/db: ok", "ann: use secret db " + string(app) + ": ok"})
 	})
+}
+
+func TestKnownKeys_ReachTheProcessButNotTheMastersDisk(t *testing.T) {
+	t.Setenv(e2e.SecureVariable, "1")
+	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
+	ann, keytab := c.CreateToken(t, model.RoleSubmitter, "ann"), filepath.Join(t.TempDir(), "kafka.keytab")
+	const content = "\x05\x02\x00\x00" + secretValue
+	if err := os.WriteFile(keytab, []byte(content), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	check := fmt.Sprintf(`printf %%s "$AWS_SECRET_ACCESS_KEY" | sha256sum | grep -q %x && sha256sum kafka.keytab | grep -q %x &&
+		[ $(stat -c %%a kafka.keytab) = 600 ] && touch result`, sha256.Sum256([]byte(secretValue)), sha256.Sum256([]byte(content)))
+	submit := func(flags ...string) e2e.Result {
+		flags = append(flags, "--env", "AWS_SECRET_ACCESS_KEY="+secretValue, "--env", "PLAIN=readable-0451", "--file", keytab)
+		result := c.As(t, ann, slices.Concat([]string{"submit"}, flags, []string{"--", "sh", "-c", check})...).WantCode(t, 0)
+		if strings.Contains(result.Stderr, "password") || strings.Contains(result.Stderr, "unencrypted") {
+			t.Errorf("got a warning:\n%s", result.Stderr)
+		}
+		return result
+	}
+	job := string(submit("--wait").App(t))
+	submit("--name", "nightly", "--schedule", "@yearly")
+	if out := c.As(t, ann, "job", "download", "--dry-run", job).WantCode(t, 0).Stdout; !strings.Contains(out, "result") || strings.Contains(out, "keytab") {
+		t.Errorf("got the downloads %q, want only the result", out)
+	}
+	if out := c.As(t, ann, "job", "show", "--submission", job).WantCode(t, 0).Stdout; !strings.Contains(out, "AWS_SECRET_ACCESS_KEY=*") {
+		t.Errorf("the submission has no masked variable:\n%s", out)
+	}
+
+	key := filepath.Join(c.Dir, "secrets.key")
+	newKey := strings.Fields(e2e.Hearth(t, "operator", "secrets", "keygen", key).WantCode(t, 0).Stdout)[2]
+	c.Run(t, "operator", "secrets", "rekey", newKey).WantCode(t, 0)
+	os.WriteFile(key+".new", []byte(strings.Fields(e2e.ReadText(t, key))[0]), 0o600)
+	os.Rename(key+".new", key)
+	c.As(t, ann, "rerun", "--wait", job).WantCode(t, 0)
+	c.As(t, ann, "schedule", "run", "--wait", "nightly").WantCode(t, 0)
+
+	c.Run(t, "operator", "snapshot", "save", filepath.Join(c.DataDir(c.Masters[0]), "backup.snap")).WantCode(t, 0)
+	for _, m := range c.Masters {
+		if found := filesWith(c.DataDir(m), secretValue); len(found) > 0 {
+			t.Errorf("the value is in %q", found)
+		}
+	}
+	if len(filesWith(c.DataDir(c.Masters[0]), "readable-0451")) == 0 {
+		t.Error("the search cannot read the masters' state")
+	}
 }

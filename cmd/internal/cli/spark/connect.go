@@ -208,7 +208,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		if err := addConnectProject(cmd, req.Properties, &python, *archive); err != nil {
 			return nil, nil, err
 		}
-		if err := storeConnectKeytab(ctx, c, req.Properties, python.Contents); err != nil {
+		if err := storeConnectKeytab(ctx, c, req.Properties); err != nil {
 			return nil, nil, err
 		}
 		if !req.Restart && len(req.Properties) > 0 {

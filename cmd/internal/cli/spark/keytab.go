@@ -12,7 +12,6 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/submit"
-	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
@@ -20,9 +19,8 @@ import (
 
 // localKeytab is the file of --keytab, which reaches the driver as a secret. The zero value is no file.
 type localKeytab struct {
-	secret    string
-	data      []byte
-	elsewhere bool // the job has a stored keytab, or one on the workers
+	secret string
+	data   []byte
 }
 
 // takeKeytab replaces the path of a local keytab in props with the name of the secret that store creates.
@@ -36,7 +34,7 @@ func takeKeytab(props map[string]string) (localKeytab, error) {
 			sparkconf.Keytab)
 	}
 	if path == "" || strings.HasPrefix(path, "local:") {
-		return localKeytab{elsewhere: path != "" || isStored}, nil
+		return localKeytab{}, nil
 	}
 	path = strings.TrimPrefix(strings.TrimPrefix(path, "file://"), "file:")
 	data, err := usertext.ReadFileBytes(path, model.MaxSecretBytes)
@@ -46,7 +44,7 @@ func takeKeytab(props map[string]string) (localKeytab, error) {
 			"%s=NAME, or one on the workers as local:PATH", path, sparkconf.Keytab)
 	case err != nil:
 		return localKeytab{}, submit.WrapFlag("--keytab", err)
-	case !project.IsKeytab(data):
+	case !model.IsKeytab(data):
 		return localKeytab{}, fmt.Errorf("--keytab: %s is not a keytab; check it with `klist -k`, and copy it as a "+
 			"binary file", path)
 	}
@@ -61,35 +59,6 @@ func takeKeytab(props map[string]string) (localKeytab, error) {
 	delete(props, sparkconf.Keytab)
 	delete(props, olderName)
 	return k, addSecrets(props, []string{sparkconf.Keytab + "=" + k.secret})
-}
-
-// checkNotSent fails if a job with a keytab also has one among its ordinary files. contents may be nil.
-func (k localKeytab) checkNotSent(files submit.LocalFiles, contents *project.Archive) error {
-	if k.data == nil && !k.elsewhere {
-		return nil
-	}
-	refuse := func(name string) error {
-		return fmt.Errorf("the keytab %s is among the job's files, which the masters store unencrypted; remove it "+
-			"there, and if executors need it, use --secret file:VARIABLE=NAME", name)
-	}
-	for _, file := range files.Inline {
-		if project.IsKeytab(file.Data) {
-			return refuse(file.Name)
-		}
-	}
-	var paths []string
-	for _, file := range files.Uploads {
-		paths = append(paths, file.Path)
-	}
-	if contents != nil {
-		paths = append(paths, contents.SentFiles()...)
-	}
-	for _, path := range paths {
-		if data, _ := usertext.ReadFileBytes(path, model.MaxSecretBytes); project.IsKeytab(data) { // none is larger
-			return refuse(path)
-		}
-	}
-	return nil
 }
 
 // store creates the secret, or sets it to the same value again.
@@ -117,11 +86,9 @@ func checkPrincipal(spec *model.JobSpec) error {
 
 // storeConnectKeytab stores the keytab in the properties of a Spark Connect server. The principal may be among the
 // user's saved properties, so only the server can tell that it is missing.
-func storeConnectKeytab(
-	ctx context.Context, c *cmdutil.Session, props map[string]string, contents *project.Archive,
-) error {
+func storeConnectKeytab(ctx context.Context, c *cmdutil.Session, props map[string]string) error {
 	k, err := takeKeytab(props)
-	if err := cmp.Or(err, k.checkNotSent(submit.LocalFiles{}, contents)); err != nil {
+	if err != nil {
 		return cmdutil.Usagef("%v", err)
 	}
 	return k.store(ctx, c)

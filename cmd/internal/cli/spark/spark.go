@@ -282,7 +282,6 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		}
 	}
 	req.Files, req.Artifacts = f.Local.Inline, f.Local.Artifacts
-	ps.Add(f.keytab.checkNotSent(f.Local, f.Python.Contents))
 	if fs := localDefaultFS(s.Env); fs != "" && req.Properties["spark.hadoop.fs.defaultFS"] == "" {
 		req.Properties[submitterFSProperty] = fs
 	}

@@ -93,9 +93,7 @@ const secretUsage = "secret to pass, as VARIABLE=NAME, " +
 
 // HintSecrets warns about passwords that the masters would store unencrypted.
 func HintSecrets(s cmdutil.Streams, env []string, properties map[string]string) {
-	properties = maps.Clone(properties)
-	maps.DeleteFunc(properties, func(name, _ string) bool { return sparkconf.IsTokenSetting(name) })
-	if hint := model.SecretHint(env, properties); hint != "" {
+	if hint := sparkconf.PasswordHint(env, properties); hint != "" {
 		_, _ = fmt.Fprintln(s.Err, "hearth: warning:", hint)
 	}
 }

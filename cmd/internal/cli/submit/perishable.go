@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // signedURL matches a URL with a query, which is where a presigned one has its expiring signature.
@@ -21,7 +22,9 @@ var signedURL = regexp.MustCompile(`(?i)https?://[^\s?,]+\?[^\s,]*(sig|token|exp
 func perishable(job model.JobSpec, envFlags []string) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	copied := slices.DeleteFunc(slices.Clone(envFlags), func(entry string) bool { return strings.Contains(entry, "=") })
-	if len(copied) > 0 || model.SecretHint(job.Command.Env, job.SparkProperties) != "" {
+	properties := maps.Clone(job.SparkProperties)
+	maps.DeleteFunc(properties, func(name, _ string) bool { return sparkconf.IsTokenSetting(name) })
+	if len(copied) > 0 || model.SecretHint(job.Command.Env, properties) != "" {
 		warn("every run gets today's values of --env and of Spark properties; " +
 			"pass a credential that expires with --secret, which each run reads again")
 	}

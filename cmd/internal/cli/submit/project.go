@@ -188,6 +188,9 @@ func (f *PythonFlags) packProject(cmd *cobra.Command, packages []project.Package
 		return err
 	}
 	f.Contents.Listing, f.Contents.Packages = listing, packages
+	if f.forJob { // the masters store a job's archive, and cannot encrypt a part of it
+		f.Contents.Apart = f.Contents.IncludedKeytabs()
+	}
 	f.Archive = filepath.Join(dir, filepath.Base(f.Contents.Rules.Dir())+".zip")
 	return f.Contents.Write(f.Archive)
 }
@@ -221,6 +224,11 @@ func (f *WorkFlags) LoadJob(cmd *cobra.Command, s cmdutil.Streams, script string
 	if name, ok := f.Python.Contents.Rules.Find("."); ok && name != "." && !project.IsNotebook(script) {
 		cmdutil.Warnf(cmd,
 			"the job starts at the top of the project, not in %s, so its relative paths start there too", name)
+	}
+	for _, name := range f.Python.Contents.Apart {
+		if err := f.Local.Add(filepath.Join(f.Python.Contents.Rules.Dir(), name), name); err != nil {
+			return WrapFlag("--include", err)
+		}
 	}
 	file, err := client.HashFile(f.Python.Archive)
 	f.Local.Artifacts = append(f.Local.Artifacts, file.Artifact(projectzip.Name))

@@ -16,17 +16,23 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
+	"github.com/hearthd/hearth/cmd/internal/project"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
 // maxInlineBytes limits the files inside a spec. It leaves room for the rest of the spec.
 const maxInlineBytes = model.MaxSpecBytes / 2
 
+// maxKeytabBytes is a separate limit for the keytabs inside a spec, because the leader does not encrypt uploads.
+const maxKeytabBytes = model.MaxSecretBytes
+
 // LocalFiles collects the local files of a submission. Small files travel in the spec, and the others
 // are uploaded to the masters first.
 type LocalFiles struct {
 	Inline      []model.File
 	inlineBytes int64
+	keytabBytes int64
 	Artifacts   []model.Artifact
 	Uploads     []client.LocalFile
 }
@@ -77,7 +83,11 @@ func (l *LocalFiles) Add(path, name string) error {
 	if l.has(name, file) {
 		return nil
 	}
-	if l.inlineBytes+file.Size > maxInlineBytes {
+	used, limit := &l.inlineBytes, int64(maxInlineBytes)
+	if project.IsKeytabFile(path) {
+		used, limit = &l.keytabBytes, maxKeytabBytes
+	}
+	if *used+file.Size > limit {
 		l.Artifacts, l.Uploads = append(l.Artifacts, file.Artifact(name)), append(l.Uploads, file)
 		return nil
 	}
@@ -87,7 +97,7 @@ func (l *LocalFiles) Add(path, name string) error {
 	}
 	data, err := os.ReadFile(path)
 	l.Inline = append(l.Inline, model.File{Name: name, Mode: uint32(info.Mode().Perm()), Data: data})
-	l.inlineBytes += file.Size
+	*used += file.Size
 	return err
 }
 
@@ -110,6 +120,11 @@ func (l *LocalFiles) upload(ctx context.Context, c *client.Client, out io.Writer
 	out = cmdutil.Verbatim(out)
 	terminal := jobwatch.IsTerminal(out)
 	for _, file := range l.Uploads {
+		if project.IsKeytabFile(file.Path) {
+			_, _ = fmt.Fprintf(out, "hearth: warning: the keytab %s is stored unencrypted, because the job's keytabs "+
+				"exceed %d KiB; export one with only the job's principal\n",
+				safetext.Line(file.Path), maxKeytabBytes>>10)
+		}
 		p := uploadProgress{out: out, terminal: terminal, file: file}
 		err := c.Upload(ctx, file, p.update)
 		p.close()

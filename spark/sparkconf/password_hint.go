@@ -1,0 +1,23 @@
+package sparkconf
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// PasswordHint is model.SecretHint for a submitter. It leaves out the settings for delegation tokens, and the known
+// keys, of which the leader warns if it cannot encrypt them.
+func PasswordHint(env []string, properties map[string]string) string {
+	env = slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
+		name, value, _ := strings.Cut(entry, "=")
+		return model.IsKnownKey(name, value)
+	})
+	properties = maps.Clone(properties)
+	maps.DeleteFunc(properties, func(name, value string) bool {
+		return IsTokenSetting(name) || model.IsKnownKey(name, value)
+	})
+	return model.SecretHint(env, properties)
+}
