@@ -89,6 +89,21 @@ func TestSparkDeployment_OutputIsNeverStranded(t *testing.T) {
 	})
 }
 
+// The submitter's Hadoop configuration names HDFS or a Hive metastore, and the workers have none.
+func TestSparkDeployment_OutputForHDFSOrHiveIsNotLocal(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newWritesRig(t, s)
+		r.client.write(t, "/etc/lost.py", e2e.ReadText(t, e2e.RepoPath("test/e2e/spark/testdata/lost_configuration.py")))
+		r.client.write(t, "/etc/core-site.xml", siteXML(map[string]string{"fs.defaultFS": "hdfs://hadoop.example.org"}))
+		r.client.write(t, "/tmp/hive-site.xml", siteXML(map[string]string{"hive.metastore.uris": "thrift://hadoop.example.org:9083"}))
+		r.client.write(t, "/etc/lost.sql", "CREATE TABLE orders (id INT) STORED AS parquet;")
+		r.runCases(t, "HADOOP_CONF_DIR=/etc hearth spark submit --properties-file /etc/writes.conf /etc/lost.py "+r.shared)
+
+		out := r.start(t, "bash", "-c", "! HADOOP_CONF_DIR=/tmp hearth spark submit /etc/lost.sql").Succeed(t)
+		wantMatches(t, out, `cannot create the table orders .* lacks the Hive metastore of your hive-site.xml`)
+	})
+}
+
 // lateExecutorProgram overwrites /tmp/out while its only executor is on the driver's host. The first task of the write
 // then waits for the test, which replaces that executor with one on another host.
 const lateExecutorProgram = `import os, sys, time

@@ -87,17 +87,39 @@ func unusedLocalConfig(env []string, req sparksubmit.Request) (warnings []string
 	return warnings
 }
 
-// submitterFSProperty lets the driver refuse a write to its local disk that would go to HDFS on this machine. Only
-// the driver knows the worker's Hadoop configuration.
-const submitterFSProperty = "spark.submitter.defaultFS"
+// These properties let LostConfiguration.java refuse a write to the driver's disk that would go to HDFS or Hive on this
+// machine. Only the driver knows the worker's Hadoop configuration.
+const (
+	submitterFSProperty        = "spark.submitter.defaultFS"
+	submitterMetastoreProperty = "spark.submitter.hasMetastore"
+)
 
-// localDefaultFS returns the scheme that a path without one has on this machine, or "" for the local disk. The rest of
-// the URL may hold a key.
-func localDefaultFS(env []string) string {
-	files := []string{sparkConfFile(env, "core-site.xml")} // in the order of Spark's class path
+// describeLocalHadoop adds those properties to props, unless props choose the local disk. It passes on only the scheme
+// of the file system, because the rest of the URL may hold a key.
+func describeLocalHadoop(env []string, props map[string]string) {
+	schemeOf := func(url string) string {
+		return strings.TrimSuffix(urlScheme.FindString(strings.TrimSpace(url)), ":/")
+	}
+	chosen := props["spark.hadoop.fs.defaultFS"]
+	if schemeOf(chosen) == "file" {
+		return
+	}
+	scheme := schemeOf(localSiteValue(env, "core-site.xml", "fs.defaultFS", "fs.default.name"))
+	if chosen == "" && scheme != "" && scheme != "file" {
+		props[submitterFSProperty] = scheme
+	}
+	if localSiteValue(env, "hive-site.xml", "hive.metastore.uris") != "" {
+		props[submitterMetastoreProperty] = "true"
+	}
+}
+
+// localSiteValue returns a property of the file, such as core-site.xml, that Spark would find on this machine, or "".
+// The property may have several names.
+func localSiteValue(env []string, fileName string, names ...string) (value string) {
+	files := []string{sparkConfFile(env, fileName)} // in the order of Spark's class path
 	for _, name := range []string{"HADOOP_CONF_DIR", "YARN_CONF_DIR"} {
 		if dir := config.Getenv(env, name); dir != "" {
-			files = append(files, filepath.Join(dir, "core-site.xml"))
+			files = append(files, filepath.Join(dir, fileName))
 		}
 	}
 	for _, file := range files {
@@ -114,16 +136,12 @@ func localDefaultFS(env []string) string {
 		decoder := xml.NewDecoder(strings.NewReader(usertext.Lenient(data)))
 		decoder.CharsetReader = func(_ string, text io.Reader) (io.Reader, error) { return text, nil }
 		_ = decoder.Decode(&site) // Hadoop would fail on this machine too
-		scheme := ""
 		for _, p := range site.Properties {
-			if name := strings.TrimSpace(p.Name); name == "fs.defaultFS" || name == "fs.default.name" {
-				scheme = strings.TrimSuffix(urlScheme.FindString(strings.TrimSpace(p.Value)), ":/")
+			if slices.Contains(names, strings.TrimSpace(p.Name)) {
+				value = strings.TrimSpace(p.Value)
 			}
 		}
-		if scheme == "file" {
-			return ""
-		}
-		return scheme
+		return value
 	}
 	return ""
 }

@@ -119,6 +119,29 @@ func TestSparkSubmit_WarnsOfLocalConfiguration(t *testing.T) {
 	}
 }
 
+func TestSparkSubmit_DescribesLocalHadoop(t *testing.T) {
+	site := func(name, value string) string {
+		return "<configuration><property><name>" + name + "</name><value>" + value + "</value></property></configuration>"
+	}
+	clitest.ChdirWith(t, map[string]string{
+		"core-site.xml": site("fs.defaultFS", " hdfs://nn\n"), "hive-site.xml": site("hive.metastore.uris", " "),
+		"conf/core-site.xml": site("fs.default.name", "file:///"), "conf/hive-site.xml": site("hive.metastore.uris", "thrift://m"),
+	})
+	for line, want := range map[string]string{
+		"HADOOP_CONF_DIR=/nowhere":                                     ",",
+		"HADOOP_CONF_DIR=.":                                            "hdfs,",
+		"HADOOP_CONF_DIR=. SPARK_HOME=.":                               ",true", // Spark's own directory comes first
+		"HADOOP_CONF_DIR=. -c spark.hadoop.fs.defaultFS=hdfs://other":  ",",
+		"YARN_CONF_DIR=conf -c spark.hadoop.fs.defaultFS=hdfs://other": ",true",
+		"YARN_CONF_DIR=conf -c spark.hadoop.fs.defaultFS=file:///":     ",",
+	} {
+		_, req, _ := parseSpark(t, line+" file:/app.py")
+		if got := req.Properties[submitterFSProperty] + "," + req.Properties[submitterMetastoreProperty]; got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
 func TestSparkSubmit_FollowsByDefault(t *testing.T) {
 	clitest.ChdirWith(t, map[string]string{"stream.conf": "spark.driver.supervise true", "yarn.conf": yarnWaitProperty + " false"})
 	const standalone, yarn, kubernetes = " -c " + standaloneWaitProperty, " -c " + yarnWaitProperty, " -c " + kubernetesWaitProperty

@@ -282,9 +282,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		}
 	}
 	req.Files, req.Artifacts = f.Local.Inline, f.Local.Artifacts
-	if fs := localDefaultFS(s.Env); fs != "" && req.Properties["spark.hadoop.fs.defaultFS"] == "" {
-		req.Properties[submitterFSProperty] = fs
-	}
+	describeLocalHadoop(s.Env, req.Properties)
 	for _, warning := range append(unusedLocalConfig(s.Env, req), f.checkVariables(code, s.Env, req)...) {
 		cmdutil.Warnf(cmd, "%s", warning)
 	}

@@ -9,6 +9,7 @@ import io.hearthd.spark.driver.Redaction;
 import io.hearthd.spark.eventlog.EventLog;
 import io.hearthd.spark.files.FileClient;
 import io.hearthd.spark.files.FileServer;
+import io.hearthd.spark.files.LostConfiguration;
 import io.hearthd.spark.files.SharedDisks;
 import io.hearthd.spark.kerberos.Login;
 import io.hearthd.spark.kerberos.Tokens;
@@ -135,7 +136,7 @@ public final class HearthPlugin implements SparkPlugin {
         parts.add(tokens);
       }
       if (clusterMode) {
-        parts.add(new EventLog());
+        Collections.addAll(parts, new EventLog(), new LostConfiguration());
       }
       if (checksDisks) {
         disks = new SharedDisks(clusterMode);

@@ -24,9 +24,11 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.datasources.CreateTable;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
@@ -38,8 +40,8 @@ import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
 
 /**
- * The SQL extension that finds where a plan writes, and asks SharedDisks and EarlierRuns before the
- * plan runs. It changes no plan.
+ * The SQL extension that finds where a plan writes, and asks SharedDisks, EarlierRuns and
+ * LostConfiguration before the plan runs. It changes no plan.
  *
  * <p>It knows many nodes only by their names, and calls their public methods by reflection, because
  * they belong to Hive or Delta Lake, or have other signatures in each release.
@@ -48,7 +50,32 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
   @Override
   public BoxedUnit apply(SparkSessionExtensions extensions) {
     extensions.injectCheckRule(session -> new Check(session));
+    if (LostConfiguration.affectsPaths()) {
+      extensions.injectResolutionRule(session -> new CheckTypedLocation(new Check(session)));
+    }
     return BoxedUnit.UNIT;
+  }
+
+  /** Sees the absolute location of a new table before Spark has given it a scheme. */
+  private static final class CheckTypedLocation extends Rule<LogicalPlan> {
+    private final Check check;
+
+    CheckTypedLocation(Check check) {
+      this.check = check;
+    }
+
+    @Override
+    public LogicalPlan apply(LogicalPlan plan) {
+      if (plan instanceof CreateTable) {
+        CreateTable create = (CreateTable) plan;
+        Option<URI> own = create.tableDesc().storage().locationUri();
+        if (own.isDefined() && own.get().toString().startsWith("/")) {
+          check.checkOwnLocation(
+              own, check.qualify(new Path(own.get())), create.query().isDefined());
+        }
+      }
+      return plan;
+    }
   }
 
   private static final class Check extends AbstractFunction1<LogicalPlan, BoxedUnit> {
@@ -77,7 +104,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       plan.foreach(
           node -> {
             checkFiles(node);
-            if (EarlierRuns.recurs()) {
+            if (EarlierRuns.recurs() || LostConfiguration.affectsTables()) {
               checkCatalog(node);
             }
             return BoxedUnit.UNIT;
@@ -106,6 +133,10 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
         checkStream((WriteToStream) node);
       } else if (node.nodeName().equals("SaveIntoDataSourceCommand")) {
         checkSave(node);
+      } else if (node.nodeName().equals("InsertIntoHiveDirCommand")) {
+        if (!(Boolean) call(node, "isLocal")) {
+          checkTyped((Option<?>) call(call(node, "storage"), "locationUri"));
+        }
       } else if (isDeltaChange(node)) {
         ((LogicalPlan) call(node, "target"))
             .foreach(
@@ -117,6 +148,14 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       }
     }
 
+    /** Takes an optional location as the program has typed it, which is a String or a URI. */
+    private void checkTyped(Option<?> location) {
+      if (location.isDefined() && LostConfiguration.affectsPaths()) {
+        String typed = location.get().toString();
+        LostConfiguration.checkPath(typed, qualify(new Path(typed)));
+      }
+    }
+
     private static boolean isDeltaChange(LogicalPlan node) {
       return node.getClass().getName().startsWith("org.apache.spark.sql.delta.commands.")
           && node.nodeName().matches("(MergeInto|Update|Delete)Command");
@@ -124,7 +163,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
 
     private void checkInsert(InsertIntoHadoopFsRelationCommand insert) {
       Path path = qualify(insert.outputPath());
-      requireSameFileSystem(optionsOf(insert).get("path"), path);
+      LostConfiguration.checkPath(optionsOf(insert).get("path"), path);
       // Only this run can have created a managed table in its own directory.
       Option<CatalogTable> table = insert.catalogTable();
       if (table.isEmpty() || !table.get().tableType().name().equals("MANAGED")) {
@@ -137,8 +176,12 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
     }
 
     private static Map<String, String> optionsOf(LogicalPlan write) {
+      return mapOf(call(write, "options"));
+    }
+
+    private static Map<String, String> mapOf(Object scalaMap) {
       Map<String, String> options = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
-      for (Object entry : Reflection.listOf(call(write, "options"))) {
+      for (Object entry : Reflection.listOf(scalaMap)) {
         options.put((String) ((Tuple2<?, ?>) entry)._1(), (String) ((Tuple2<?, ?>) entry)._2());
       }
       return options;
@@ -155,28 +198,13 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
           options.getOrDefault(
               "partitionOverwriteMode", setting("spark.sql.sources.partitionOverwriteMode"));
       Path path = qualify(new Path(options.get("path")));
-      requireSameFileSystem(options.get("path"), path);
+      LostConfiguration.checkPath(options.get("path"), path);
       boolean isPartitioned = !options.getOrDefault("__partition_columns", "[]").equals("[]");
       boolean isPartial =
           options.containsKey("replaceWhere")
               || (isPartitioned && overwriteMode.equalsIgnoreCase("dynamic"));
       checkMode(path, (SaveMode) call(save, "mode"), isPartial);
       SharedDisks.require(path);
-    }
-
-    /** Fails if a path without a scheme means the local disk here, but HDFS for the submitter. */
-    private void requireSameFileSystem(String typed, Path qualified) {
-      String theirs = setting("spark.submitter.defaultFS");
-      boolean isLocal = typed != null && "file".equals(qualified.toUri().getScheme());
-      if (!theirs.isEmpty() && isLocal && new Path(typed).toUri().getScheme() == null) {
-        throw new IllegalArgumentException(
-            String.format(
-                "cannot write to '%s', because your Hadoop configuration puts that path on %s, and"
-                    + " the driver's puts it on a local disk. Send yours with --files"
-                    + " \"$HADOOP_CONF_DIR/*-site.xml\", or choose the local disk with --conf"
-                    + " spark.hadoop.fs.defaultFS=file:///",
-                typed, theirs));
-      }
     }
 
     private static void checkMode(Path path, SaveMode mode, boolean isPartial) {
@@ -213,6 +241,9 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       Table sink = stream.sink();
       Matcher match = PATH_SINK.matcher(sink.toString());
       Path output = match.matches() ? qualify(new Path(match.group(1))) : locationOf(sink);
+      if (match.matches()) {
+        checkTyped(Option.apply(DriverFileSystem.asTyped(match.group(1))));
+      }
       boolean keepsNothing =
           sink.getClass().getName().matches(".*\\.(MemorySink|ConsoleTable\\$?|NoopTable\\$?)");
       Path checkpoint = qualify(new Path(stream.resolvedCheckpointLocation()));
@@ -265,6 +296,12 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
             EarlierRuns.startsAfresh(defaultLocation((ResolvedIdentifier) dropped));
           }
           break;
+        case "CreateNamespace":
+          String directory = mapOf(call(node, "properties")).getOrDefault("location", "");
+          if (directory.startsWith("/")) { // a relative one lies in the warehouse
+            checkTyped(Option.apply(directory));
+          }
+          break;
         case "CreateDatabaseCommand":
         case "DropDatabaseCommand":
           if (node.nodeName().startsWith("Drop") || !(Boolean) call(node, "ifNotExists")) {
@@ -290,6 +327,8 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       }
       Path location = own.isEmpty() ? defaultLocation(name) : qualify(new Path((URI) own.get()));
       String table = "the table " + name.table();
+      LostConfiguration.checkTable(table, location, session);
+      checkOwnLocation(own, location, hasRows);
       if (mode == SaveMode.Append) {
         EarlierRuns.requireNoHistoryOfTable(APPEND, table, location);
       } else if (mode == SaveMode.Ignore) {
@@ -308,6 +347,8 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       ResolvedIdentifier id = (ResolvedIdentifier) name;
       Path location = own.isEmpty() ? defaultLocation(id) : qualify(new Path((String) own.get()));
       String table = "the table " + id.identifier().name();
+      LostConfiguration.checkTable(table, location, session);
+      checkOwnLocation(own, location, create.nodeName().endsWith("AsSelect"));
       boolean replaces = create.nodeName().startsWith("Replace");
       if (!replaces && (Boolean) call(create, "ignoreIfExists")) {
         EarlierRuns.requireNoHistoryOfTable(CREATE_IF_ABSENT, table, location);
@@ -317,6 +358,14 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
             "call saveAsTable without the mode overwrite for", table, location);
       } else if (replaces || own.isEmpty()) {
         EarlierRuns.startsAfresh(location);
+      }
+    }
+
+    /** A table without rows of its own may serve only to read files that exist. */
+    void checkOwnLocation(Option<?> own, Path location, boolean hasRows) {
+      boolean isNew = location != null && !new File(location.toUri().getPath()).exists();
+      if (hasRows || isNew) {
+        checkTyped(own);
       }
     }
 
@@ -381,7 +430,7 @@ public final class WriteRules extends AbstractFunction1<SparkSessionExtensions, 
       return isLocal ? qualify(new Path(location)) : null;
     }
 
-    private Path qualify(Path path) {
+    Path qualify(Path path) {
       if (path.toUri().getScheme() != null && path.isAbsolute()) {
         return path;
       }
