@@ -191,6 +191,7 @@ def _open(request: Request, restart: bool) -> Session:
             command = "start"
             if _current.cluster == request.cluster and _current.server["job"] == job and _current.works():
                 if _is_up_to_date(_current, archive):
+                    _current.end_orphans()
                     return _current
                 server = _current.server
             _close()

@@ -27,6 +27,7 @@ from pyspark.sql.functions import udtf
 from pyspark.sql.types import IntegerType, StructType
 from pyspark.sql.udtf import AnalyzeResult
 
+from . import _process
 from ._advice import remedy
 from ._cluster import Cluster
 from ._deletions import Deletions
@@ -123,6 +124,7 @@ class Session:
         try:
             self._started_ms = self._ask("clock")["ms"]
             self.spark.conf.set("spark.hearth.process", f"{_PROCESS_ID}-{os.getpid()}")  # a fork has the same ID
+            self.end_orphans()
             if self.project:  # Sessions.java finds the copies of the archive by this name
                 named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
                 self.spark.addArtifact(named.as_uri() + "#" + ".hearth-project", archive=True)
@@ -139,6 +141,19 @@ class Session:
         if "error" in response:
             raise HearthError(f"cannot update the server's copy of the project: {response['error']}")
         return response
+
+    def end_orphans(self) -> None:
+        """Ends the server's sessions whose processes have died on this machine, so that it drops their cached data.
+
+        Their watchdogs may not have finished yet, or may have been killed with them.
+        """
+        try:
+            response = self._ask("processes", session=self.spark.client._server_session_id, process=_process.describe())
+        except HearthError:  # the server has been running since before an upgrade
+            return
+        for session_id, process in response["live"].items():
+            if _process.is_dead(process):
+                _release_other(self.server, session_id)
 
     def use_project(self, project: Project) -> None:
         """Updates the server's directory, given a version that has the same files as this session's archive."""
@@ -322,6 +337,15 @@ def _release(client: SparkConnectClient) -> None:
         client.release_session()
 
 
+def _release_other(server: dict[str, Any], session_id: str) -> None:
+    """Releases the session of another process."""
+    channels = MastersChannelBuilder(server)
+    channels.set(channels.PARAM_SESSION_ID, session_id)
+    client = SparkConnectClient(channels)
+    _release(client)
+    client.close()
+
+
 def _start_watchdog(server: dict[str, Any], session_id: str) -> "subprocess.Popen[bytes]":
     """Starts a shell that runs this module to release a session if Python dies, as a crashed kernel does.
 
@@ -337,6 +361,4 @@ def _start_watchdog(server: dict[str, Any], session_id: str) -> "subprocess.Pope
 
 
 if __name__ == "__main__":
-    channels = MastersChannelBuilder(json.loads(sys.argv[1]))
-    channels.set(channels.PARAM_SESSION_ID, sys.argv[2])
-    _release(SparkConnectClient(channels))
+    _release_other(json.loads(sys.argv[1]), sys.argv[2])

@@ -32,10 +32,10 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 			}
 		}
 
-		// Bob needs the executor that has the cache of Ann's closed session.
+		// Bob needs the executor that has the local checkpoint of Ann's closed session.
 		for _, user := range []string{"ann", "bob"} {
 			client := s.StartConnectClient(t, url+"/;user_id="+user)
-			client.Want(t, "spark.range(10).cache().count()", "10")
+			client.Want(t, "spark.range(10).localCheckpoint().count()", "10")
 			client.Eval(t, "spark.stop()")
 		}
 		wantServers("ann bob")

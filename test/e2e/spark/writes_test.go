@@ -40,7 +40,12 @@ func newWritesRig(t *testing.T, s e2e.SparkInstall) *rig {
 // runCases runs a script in Ann's home directory until writes.py has finished. Each case has its own timeout.
 func (r *rig) runCases(t *testing.T, script string) {
 	t.Helper()
-	p := r.start(t, "bash", "-euc", script)
+	awaitCases(t, r.start(t, "bash", "-euc", script))
+}
+
+// awaitCases waits for a program that prints a line with "ok" for each case, and then "ok all".
+func awaitCases(t *testing.T, p *e2e.LoggedProcess) {
+	t.Helper()
 	for seen := 0; !strings.Contains(p.Log(t), "ok all"); seen = strings.LastIndex(p.Log(t), "\nok ") + 2 {
 		p.AwaitLogAfter(t, seen, `\nok `)
 	}

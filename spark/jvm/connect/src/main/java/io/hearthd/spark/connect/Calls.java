@@ -37,6 +37,7 @@ public final class Calls implements ServerInterceptor, Context.CancellationListe
           call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));
     }
     Context.current().addListener(this, ForkJoinPool.commonPool());
+    SessionCaches.sweep();
     return new ProjectRequests<>(next.startCall(call, headers));
   }
 

@@ -6,6 +6,7 @@ import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.relay.Relay;
 import java.io.File;
 import java.net.InetAddress;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -118,6 +119,11 @@ public final class ConnectServer {
     if (adaptsSpark) {
       CatalogWatch watch = new CatalogWatch();
       addCheckRule(builder, session -> watch);
+      builder.withExtensions(
+          extensions -> {
+            extensions.injectPlanNormalizationRule(SessionCaches::new);
+            return BoxedUnit.UNIT;
+          });
     }
     if (adaptsSessions) {
       addCheckRule(builder, StreamArtifacts::new);
@@ -226,6 +232,7 @@ public final class ConnectServer {
         throw new IllegalStateException("the SparkContext has stopped");
       }
       pollQueries();
+      SessionCaches.sweep(); // frees the executors, also after a session's timeout
       if (stopIfIdle(idleMs)) {
         return;
       }
@@ -248,13 +255,20 @@ public final class ConnectServer {
   /** Keeps a session from expiring, which would stop its streaming query. */
   private static void renewSession(StreamingQuery query) {
     String id = ((org.apache.spark.sql.classic.SparkSession) query.sparkSession()).sessionUUID();
-    SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
-    for (SessionHolderInfo session : CollectionConverters.asJava(sessions.listActiveSessions())) {
-      if (session.serverSessionId().equals(id)) {
-        // Counts as an access.
-        sessions.getIsolatedSessionIfPresent(session.key());
-      }
+    SessionHolderInfo session = activeSessions().get(id);
+    if (session != null) { // this counts as an access
+      SparkConnectService$.MODULE$.sessionManager().getIsolatedSessionIfPresent(session.key());
     }
+  }
+
+  /** Returns the sessions that have not ended, by the UUIDs of their SparkSessions. */
+  static Map<String, SessionHolderInfo> activeSessions() {
+    SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
+    Map<String, SessionHolderInfo> active = new HashMap<>();
+    for (SessionHolderInfo session : CollectionConverters.asJava(sessions.listActiveSessions())) {
+      active.put(session.serverSessionId(), session);
+    }
+    return active;
   }
 
   /** Drops the cached data that may come from a file that ProjectMirror has replaced. */
@@ -306,8 +320,7 @@ public final class ConnectServer {
     if (!isUsed()) {
       return 0; // the session of the warm-up belongs to no client
     }
-    SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
-    return CollectionConverters.asJava(sessions.listActiveSessions()).size();
+    return activeSessions().size();
   }
 
   static synchronized Metadata activity() {

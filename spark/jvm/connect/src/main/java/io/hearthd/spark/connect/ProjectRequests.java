@@ -82,6 +82,10 @@ final class ProjectRequests<ReqT> extends ForwardingServerCallListener<ReqT> {
         ((List<String>) request.getOrDefault("deleted", List.of()))
             .forEach(Notebooks::noteDeletedOnLaptop);
       }
+      case "processes" -> {
+        String session = (String) request.get("session");
+        response.put("live", ClientProcesses.exchange(session, (String) request.get("process")));
+      }
       case "clock" -> response.put("ms", System.currentTimeMillis());
       case "output" -> {
         long sinceMs = ((Number) request.get("since")).longValue();

@@ -1,0 +1,154 @@
+package io.hearthd.spark.connect;
+
+import io.hearthd.spark.internal.Reflection;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.connect.service.SessionHolderInfo;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
+import scala.Option;
+import scala.runtime.BoxedUnit;
+
+/**
+ * Drops the cached data of a session that has ended, unless a live session has cached the same
+ * plan. All sessions share Spark's cache, which records no owners, so a new notebook would read the
+ * rows that an old one has cached.
+ *
+ * <p>Spark normalizes a plan before it caches the plan, whether for persist, CACHE TABLE or
+ * catalog.cacheTable. So each session has this normalization rule, which changes no plan.
+ */
+final class SessionCaches extends Rule<LogicalPlan> {
+  /** How long calls wait for one plan to leave the cache. See drop. */
+  private static final long DROP_WAIT_MS = 5000L;
+
+  /** The newest comes first, so a plan precedes the plans that it reads. Guarded by the class. */
+  private static final List<Claim> claims = new ArrayList<>();
+
+  /** A session's request to cache a plan. */
+  private static final class Claim {
+    final String session;
+    final LogicalPlan plan;
+
+    /** Tells a plan that has been uncached from one that Spark is still about to cache. */
+    boolean wasCached;
+
+    Claim(String session, LogicalPlan plan) {
+      this.session = session;
+      this.plan = plan;
+    }
+  }
+
+  private final String session;
+
+  SessionCaches(org.apache.spark.sql.SparkSession session) {
+    this.session = ((SparkSession) session).sessionUUID();
+  }
+
+  @Override
+  public LogicalPlan apply(LogicalPlan plan) {
+    // Spark normalizes the plan again while it prepares the entry. That can happen in a clone of
+    // the session, which has no client, like the clone of a stream.
+    if (Reflection.calledBy("CacheManager.cacheQuery")
+        && !Reflection.calledBy("CacheManager.cacheQueryInternal")
+        && ConnectServer.activeSessions().containsKey(session)) {
+      claim(session, plan);
+    }
+    return plan;
+  }
+
+  private static synchronized void claim(String session, LogicalPlan plan) {
+    claims.removeIf(
+        old ->
+            (old.wasCached && !isCached(old.plan))
+                || (old.session.equals(session) && old.plan.sameResult(plan)));
+    claims.add(0, new Claim(session, plan));
+  }
+
+  /** Runs before each call, so that no query sees the data of a session that had already ended. */
+  static synchronized void sweep() {
+    if (claims.isEmpty()) {
+      return;
+    }
+    Map<String, SessionHolderInfo> active = ConnectServer.activeSessions();
+    if (active.isEmpty()) { // this also covers a plan that Spark has rewritten in its cache
+      claims.clear();
+      ConnectServer.session().catalog().clearCache();
+      return;
+    }
+    List<Claim> ended = new ArrayList<>();
+    for (Claim claim : claims) {
+      claim.wasCached = claim.wasCached || isCached(claim.plan);
+      if (!active.containsKey(claim.session)) {
+        ended.add(claim);
+      }
+    }
+    claims.removeAll(ended);
+    for (Claim claim : ended) {
+      if (claims.stream().noneMatch(live -> live.plan.sameResult(claim.plan))) {
+        drop(claim.plan, active);
+      }
+    }
+  }
+
+  /**
+   * Spark removes the entry immediately, but then waits for any query that is filling it. That must
+   * not hold up all calls, so it happens in another thread.
+   */
+  private static void drop(LogicalPlan plan, Map<String, SessionHolderInfo> active) {
+    Option<SessionHolder> dependent = dependentSession(plan, active);
+    Thread thread =
+        new Thread(
+            () -> {
+              try {
+                if (dependent.isDefined()) {
+                  dependent.get().withSession(spark -> uncache(spark, plan));
+                } else {
+                  uncache(serverSession(), plan);
+                }
+              } catch (Exception e) {
+                System.err.println("Cannot drop the cached data of a closed session: " + e);
+              }
+            });
+    thread.setDaemon(true);
+    thread.start();
+    try {
+      thread.join(DROP_WAIT_MS);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Returns a live session that has cached something which reads plan. Spark plans that again in
+   * the session that uncaches, and its UDFs need the project of their own session.
+   */
+  private static Option<SessionHolder> dependentSession(
+      LogicalPlan plan, Map<String, SessionHolderInfo> active) {
+    for (Claim live : claims) {
+      if (live.plan.exists(part -> part.sameResult(plan))) {
+        return SparkConnectService$.MODULE$
+            .sessionManager()
+            .getIsolatedSessionIfPresent(active.get(live.session).key());
+      }
+    }
+    return Option.empty();
+  }
+
+  private static BoxedUnit uncache(SparkSession spark, LogicalPlan plan) {
+    spark.sharedState().cacheManager().uncacheQuery(spark, plan, false, false);
+    return BoxedUnit.UNIT;
+  }
+
+  private static boolean isCached(LogicalPlan plan) {
+    SparkSession spark = serverSession();
+    return spark.sharedState().cacheManager().lookupCachedData(spark, plan).isDefined();
+  }
+
+  private static SparkSession serverSession() {
+    return (SparkSession) ConnectServer.session();
+  }
+}
