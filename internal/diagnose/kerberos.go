@@ -6,9 +6,11 @@ import "regexp"
 func kerberosRules() []rule {
 	return []rule{
 		{
-			pattern:  regexp.MustCompile(`Unable to obtain password from user`),
-			cause:    "the keytab has no key for the Kerberos principal",
-			executor: "pass a --principal that `klist -k KEYTAB` lists",
+			// Java reports the same for a principal with only RC4 keys, as older Active Directory accounts have.
+			pattern: regexp.MustCompile(`Unable to obtain password from user`),
+			cause:   "the keytab has no key for the Kerberos principal, or only RC4 keys",
+			executor: "pass a --principal that `klist -ke KEYTAB` lists with an AES key, " +
+				"or export a keytab with AES keys",
 		},
 		{
 			pattern:  regexp.MustCompile(`Client not found in Kerberos database|Clients credentials have been revoked`),
