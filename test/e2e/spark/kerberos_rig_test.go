@@ -66,6 +66,7 @@ func kerberizedSites() map[string]string {
 		"core-site.xml": siteXML(map[string]string{
 			"fs.defaultFS": "hdfs://hadoop.example.org:8020", "hadoop.security.authentication": "kerberos",
 			"hadoop.proxyuser.hive.hosts": "*", "hadoop.proxyuser.hive.users": "*",
+			"hadoop.proxyuser.etl.hosts": "*", "hadoop.proxyuser.etl.users": "report",
 		}),
 		"hdfs-site.xml": siteXML(map[string]string{
 			"dfs.namenode.kerberos.principal": hdfs, "dfs.namenode.keytab.file": keytab,

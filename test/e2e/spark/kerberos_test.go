@@ -88,6 +88,24 @@ spark.range(0, 0, 1, 1).selectExpr("string(id)").write.text(url + "/empty")
 print(*[file.getPath().getName()[:10] for file in fs.listStatus(hadoop.fs.Path(url + "/empty"))])
 `
 
+// kerberosLateStart starts while a second file system is in safe mode, and ends that. Its executor then writes there.
+const kerberosLateStart = `import sys, time
+from pyspark import SparkContext
+from pyspark.sql import SparkSession
+SparkContext._ensure_initialized()
+url, hadoop = sys.argv[1], SparkContext._jvm.org.apache.hadoop
+fs = hadoop.fs.Path(url).getFileSystem(hadoop.conf.Configuration())
+action = hadoop.hdfs.protocol.HdfsConstants.SafeModeAction
+fs.setSafeMode(action.SAFEMODE_ENTER)
+spark = SparkSession.builder.config("spark.sql.catalogImplementation", "in-memory").getOrCreate()
+fs.setSafeMode(action.SAFEMODE_LEAVE)
+user, service = hadoop.security.UserGroupInformation.getCurrentUser(), hadoop.io.Text(fs.getCanonicalServiceName())
+while not user.getCredentials().getToken(service):
+    time.sleep(0.5)
+spark.range(0, 0, 1, 1).selectExpr("string(id)").write.text(url + "/late")
+print(*[file.getPath().getName()[:10] for file in fs.listStatus(hadoop.fs.Path(url + "/late"))])
+`
+
 func TestSparkTools_Kerberos(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		ann, bob := newKerberosGuide(t, s)
@@ -97,12 +115,17 @@ func TestSparkTools_Kerberos(t *testing.T) {
 			ann.wantShownOutput(t, job)
 			wantMatches(t, ann.run(t, ann.block(t, "Store a keytab for a schedule", "sh")+"hearth schedule run --follow count").Succeed(t), `(?m)^100$`)
 		})
+		const setUp = "export PATH=$PATH:/opt/spark/bin HADOOP_CONF_DIR=/etc/hadoop/conf\n"
 		t.Run("client", func(t *testing.T) {
-			const setUp = "export PATH=$PATH:/opt/spark/bin HADOOP_CONF_DIR=/etc/hadoop/conf\n"
 			ann.client.write(t, "/home/ann/files.py", kerberosFiles)
 			wantMatches(t, ann.run(t, setUp+ann.block(t, "Use client mode", "sh")).Succeed(t), "100 rows of etl")
 			wantMatches(t, ann.run(t, setUp+"kinit -kt etl.keytab etl; trap kdestroy EXIT; spark-submit --properties-file spark.conf files.py").Succeed(t),
 				"7 lines of etl")
+		})
+		t.Run("proxy", func(t *testing.T) {
+			ann.client.write(t, "/home/ann/proxy.py", strings.ReplaceAll(kerberosFiles, "/data/", "/data/proxy/"))
+			wantMatches(t, ann.run(t, setUp+"hearth spark properties --out proxy.conf; kinit -kt etl.keytab etl; trap kdestroy EXIT; "+
+				"spark-submit --properties-file proxy.conf --proxy-user report proxy.py").Succeed(t), "7 lines of report")
 		})
 		t.Run("users", func(t *testing.T) {
 			wantMatches(t, bob.run(t, "hearth spark submit "+asReport+"--class org.apache.hadoop.security.UserGroupInformation hdfs:///data/lib.jar").Succeed(t),
@@ -113,8 +136,13 @@ func TestSparkTools_Kerberos(t *testing.T) {
 				"-c spark.scheduler.minRegisteredResourcesRatio=1 files.py").Succeed(t), "7 lines of report", "refused: Permission denied: user=report")
 		})
 		t.Run("failures", func(t *testing.T) { checkKerberosFailures(t, bob) })
+		url := ann.startSecondNameNode(t)
+		t.Run("late", func(t *testing.T) {
+			ann.client.write(t, "/home/ann/late.py", kerberosLateStart)
+			submit := fmt.Sprintf("hearth spark submit %s-c spark.kerberos.access.hadoopFileSystems=%s late.py %[2]s", asETL, url)
+			wantMatches(t, ann.run(t, submit).Succeed(t), "Cannot issue delegation token", "_SUCCESS part-00000")
+		})
 		t.Run("outage", func(t *testing.T) {
-			url := ann.startSecondNameNode(t)
 			ann.client.write(t, "/home/ann/outage.py", kerberosOutage)
 			submit := fmt.Sprintf("hearth spark submit %s-c spark.kerberos.access.hadoopFileSystems=%s -c spark.security.credentials.retryWait=5s "+
 				"-c spark.task.maxFailures=1 --total-executor-cores 1 --executor-cores 1 outage.py %s/pipe %[2]s %[4]d", asETL, url, ann.shared, tokenLifeSeconds)

@@ -9,6 +9,8 @@ import java.io.DataOutputStream;
 import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.security.PrivilegedAction;
+import java.security.PrivilegedExceptionAction;
 import java.util.Collections;
 import java.util.Map;
 import java.util.concurrent.Executors;
@@ -17,6 +19,7 @@ import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.security.Credentials;
 import org.apache.hadoop.security.UserGroupInformation;
 import org.apache.spark.SparkConf;
@@ -27,6 +30,7 @@ import org.apache.spark.deploy.security.HadoopDelegationTokenManager;
 import org.apache.spark.rpc.RpcEndpointRef;
 import org.apache.spark.rpc.RpcEnv;
 import org.apache.spark.rpc.ThreadSafeRpcEndpoint;
+import org.apache.spark.scheduler.cluster.CoarseGrainedClusterMessages.UpdateDelegationTokens;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
 import scala.PartialFunction;
 import scala.runtime.AbstractPartialFunction;
@@ -45,6 +49,8 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
 
   private static final String RENEWER = "yarn.resourcemanager.principal";
 
+  private static final long FIRST_RETRY_SECONDS = 5L;
+
   private final ScheduledExecutorService restarts =
       Executors.newSingleThreadScheduledExecutor(
           task -> {
@@ -54,6 +60,7 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
           });
 
   private SparkContext context;
+  private UserGroupInformation user;
   private SparkConf managerConf;
   private RpcEndpointRef endpoint;
   private volatile HadoopDelegationTokenManager manager;
@@ -68,9 +75,13 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
   /** The pending restart of the manager, or null. */
   private Future<?> restart;
 
+  /** The delay of the next restart. It doubles until an update is complete. */
+  private long retrySeconds = FIRST_RETRY_SECONDS;
+
   /** Throws unless this release has the internals in use. */
   public static void check() {
-    Reflection.requireMethods(HadoopDelegationTokenManager.class, "start stop");
+    Reflection.requireMethods(
+        HadoopDelegationTokenManager.class, "start stop isProviderLoaded obtainDelegationTokens");
     Reflection.requireMethods(CoarseGrainedSchedulerBackend.class, "driverEndpoint");
   }
 
@@ -79,10 +90,11 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
     this.context = context;
     SparkConf conf = context.conf().clone();
     Login.withKeytab(conf);
-    UserGroupInformation user = currentUser();
-    boolean hasKeytab = Login.hasKeytab(conf);
+    user = currentUser();
+    UserGroupInformation real = isProxy() ? user.getRealUser() : user;
+    boolean hasKeytab = Login.hasKeytab(conf) && !isProxy();
     // A program that has logged in with a keytab by itself must also serve its executors.
-    if (!user.hasKerberosCredentials() || (user.isFromKeytab() && !hasKeytab)) {
+    if (!real.hasKerberosCredentials() || (real.isFromKeytab() && !hasKeytab)) {
       return Collections.emptyMap();
     }
     Configuration hadoop = context.hadoopConfiguration();
@@ -101,9 +113,14 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
     }
     managerConf = conf;
     endpoint = rpcEnv().setupEndpoint("HearthTokens", this);
+    restarts.execute(this::awaitBackend); // before the checks of updates, which can block
     startManager();
-    restarts.execute(this::awaitBackend);
     return Collections.singletonMap(REQUEST, "true");
+  }
+
+  /** Reports whether the driver impersonates a user, as with spark-submit --proxy-user. */
+  private boolean isProxy() {
+    return user.getRealUser() != null;
   }
 
   /** Replaces any manager, and blocks until the new one has tried to obtain tokens. */
@@ -113,12 +130,51 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
     }
     manager =
         new HadoopDelegationTokenManager(managerConf, context.hadoopConfiguration(), endpoint);
-    byte[] first = manager.start();
-    if (first != null) {
-      synchronized (this) {
-        tokens.addAll(parse(first));
-      }
+    byte[] first = isProxy() ? obtainAsProxy() : manager.start();
+    if (first == null) { // the manager itself would wait for an hour
+      retry();
+      return;
     }
+    synchronized (this) {
+      tokens.addAll(parse(first));
+    }
+  }
+
+  /**
+   * Spark's manager refuses to start for a proxy user, but can obtain its tokens once. Like start,
+   * this sends an update, and returns null after a failure.
+   */
+  private byte[] obtainAsProxy() {
+    // A user who has a token authenticates with it, and then gets no new one.
+    UserGroupInformation fresh =
+        UserGroupInformation.createProxyUser(user.getUserName(), user.getRealUser());
+    Credentials obtained = new Credentials();
+    try {
+      fresh.doAs(
+          (PrivilegedExceptionAction<Void>)
+              () -> {
+                manager.obtainDelegationTokens(obtained);
+                FileSystem.closeAllForUGI(fresh);
+                return null;
+              });
+    } catch (IOException | InterruptedException | RuntimeException e) {
+      System.err.println("WARNING: Hearth: cannot obtain delegation tokens for " + user + ": " + e);
+      return null;
+    }
+    user.addCredentials(obtained); // the driver needs one for Hive's metastore
+    byte[] serialized = serialize(obtained);
+    endpoint.send(new UpdateDelegationTokens(serialized));
+    return serialized;
+  }
+
+  private static byte[] serialize(Credentials credentials) {
+    ByteArrayOutputStream serialized = new ByteArrayOutputStream();
+    try {
+      credentials.writeTokenStorageToStream(new DataOutputStream(serialized));
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+    return serialized.toByteArray();
   }
 
   private static Credentials parse(byte[] serialized) {
@@ -206,36 +262,44 @@ public final class Tokens implements DriverPlugin, ThreadSafeRpcEndpoint {
         forward();
         Credentials renewed = parse((byte[]) Reflection.call(message, "tokens"));
         tokens.addAll(renewed);
-        if (renewed.numberOfTokens() < tokens.numberOfTokens()) {
-          retry();
-        }
+        boolean hasFewer = renewed.numberOfTokens() < tokens.numberOfTokens();
+        restarts.execute(() -> retryIfIncomplete(renewed, hasFewer));
       }
       return BoxedUnit.UNIT;
     }
   }
 
   /**
-   * If a file system is down at a renewal, Spark only logs that. It then knows of no token that
-   * expires, and never renews again. So this starts a new manager after Spark's own retry interval.
+   * If a file system is down at the start or at a renewal, Spark only logs that. It then knows of
+   * no token that expires, and never asks again.
    */
+  private void retryIfIncomplete(Credentials renewed, boolean hasFewer) {
+    PrivilegedAction<Boolean> areMissing =
+        () -> FileSystemTokens.areMissing(renewed, managerConf, context.hadoopConfiguration());
+    if (hasFewer || (manager.isProviderLoaded("hadoopfs") && user.doAs(areMissing))) {
+      retry();
+      return;
+    }
+    synchronized (this) {
+      retrySeconds = FIRST_RETRY_SECONDS;
+    }
+  }
+
+  /** Schedules the start of a new manager. */
   private synchronized void retry() {
     if (restart != null) {
       restart.cancel(false);
     }
-    long seconds = managerConf.getTimeAsSeconds("spark.security.credentials.retryWait", "1h");
-    restart = restarts.schedule(this::startManager, seconds, TimeUnit.SECONDS);
+    long longest = managerConf.getTimeAsSeconds("spark.security.credentials.retryWait", "5m");
+    retrySeconds = Math.min(retrySeconds, longest);
+    restart = restarts.schedule(this::startManager, retrySeconds, TimeUnit.SECONDS);
+    retrySeconds *= 2L;
   }
 
   /** Serves fetchInExecutor. */
   @Override
   public synchronized Object receive(Object message) {
-    ByteArrayOutputStream serialized = new ByteArrayOutputStream();
-    try {
-      tokens.writeTokenStorageToStream(new DataOutputStream(serialized));
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
-    return serialized.toByteArray();
+    return serialize(tokens);
   }
 
   /**
