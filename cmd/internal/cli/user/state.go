@@ -134,7 +134,8 @@ func checkUnused(ctx context.Context, c *cmdutil.Session, name string) error {
 	}
 	if len(u.work)+len(u.schedules)+len(u.secrets) > 0 || u.properties {
 		return fmt.Errorf("%w: an earlier user %s still has work, schedules, secrets or saved properties: "+
-			"run hearth user remove %[2]s, or pass --reuse-name if this is the same person", model.ErrRejected, u.name)
+			"pass --reuse-name if this is the same person, or else run hearth user remove %[2]s",
+			model.ErrRejected, u.name)
 	}
 	hasRun, err := u.hasRunWork(ctx, c)
 	if hasRun {
