@@ -53,19 +53,18 @@ func TestStandalone_SameDoctests(t *testing.T) {
 	dev := u.Start(t, "--worker-cores", "5", "--worker-memory", "8g") // one core is for the driver
 	defer u.Stop(t, dev, syscall.SIGINT)
 
-	stockJob := map[string]doctestResults{} // by module; two modes compare with it
+	inputs := stockInputs(t, s)
 	compared := 0
 	for _, mode := range []string{"job", "switch", "connect"} {
 		t.Run(mode, func(t *testing.T) {
-			var stock, hearth *e2e.SparkDriver
-			want := stockJob
+			var stock *stockDoctests
+			var hearth *e2e.SparkDriver
 			if mode == "connect" {
-				want = map[string]doctestResults{}
-				stock, hearth = startDoctestClients(t, s, u)
+				stock, hearth = startDoctestClients(t, s, u, inputs)
 			} else {
-				if len(want) == 0 {
-					stock = s.StartIdleDriver(t, stockDoctestConf(t), "--master", startStockCluster(t, s))
-				}
+				stock = &stockDoctests{inputs: inputs + "job", start: func() *e2e.SparkDriver {
+					return s.StartIdleDriver(t, stockDoctestConf(t), "--master", startStockCluster(t, s))
+				}}
 				hearth = startDoctestJob(t, s, u, mode == "switch")
 			}
 			for _, module := range doctestModules {
@@ -74,13 +73,11 @@ func TestStandalone_SameDoctests(t *testing.T) {
 				}
 				t.Run(module.name, func(t *testing.T) {
 					compared++
-					if stock != nil {
-						want[module.name] = runDoctests(t, stock, module.name)
-					}
+					want := stock.results(t, module.name)
 					got := runDoctests(t, hearth, module.name)
-					wantMeaningful(t, "stock Spark", want[module.name], module.atLeast)
+					wantMeaningful(t, "stock Spark", want, module.atLeast)
 					wantMeaningful(t, "Hearth", got, module.atLeast)
-					wantSameDoctests(t, mode+"/"+module.name, want[module.name], got)
+					wantSameDoctests(t, mode+"/"+module.name, want, got)
 				})
 			}
 		})
@@ -142,7 +139,7 @@ func startDoctestJob(t *testing.T, s e2e.SparkInstall, u e2e.DevUser, stockSpark
 }
 
 // startDoctestClients returns a client of Spark's own Connect server, and one that has called hearth_spark.connect.
-func startDoctestClients(t *testing.T, s e2e.SparkInstall, u e2e.DevUser) (stock, hearth *e2e.SparkDriver) {
+func startDoctestClients(t *testing.T, s e2e.SparkInstall, u e2e.DevUser, inputs string) (stock *stockDoctests, hearth *e2e.SparkDriver) {
 	t.Helper()
 	if strings.HasPrefix(s.Version, "3.") {
 		t.Skip("Spark Connect needs Spark 4")
@@ -151,7 +148,9 @@ func startDoctestClients(t *testing.T, s e2e.SparkInstall, u e2e.DevUser) (stock
 	e2e.StartLogged(t, "pip", u.Env, "bash", "-euc", install).Succeed(t)
 	python := u.Home + "/venv/bin/python"
 	s.Env = []string{"PYSPARK_PYTHON=" + e2e.ConnectPython(t)} // Spark's own server ignores spark.pyspark.python
-	stock = s.StartConnectClientIn(t, python, s.StartConnectServer(t, startStockCluster(t, s), stockDoctestConf(t)))
+	stock = &stockDoctests{inputs: inputs + "connect" + describePython(t, python), start: func() *e2e.SparkDriver {
+		return s.StartConnectClientIn(t, python, s.StartConnectServer(t, startStockCluster(t, s), stockDoctestConf(t)))
+	}}
 
 	hearth = s.StartSnippets(t, func(script ...string) *e2e.LoggedProcess {
 		return e2e.StartLogged(t, "the client of Hearth", u.Env, append([]string{python}, script...)...)
