@@ -21,9 +21,9 @@ const (
 	// Files lets an executor reach the working directory of a cluster-mode driver on another host, and records when
 	// Spark fetches inputs into the executor's own. It also refuses to create files that the driver would not find.
 	Files Feature = "files"
-	// Flush makes an executor's default codec one with which a full disk cannot truncate a shuffle file unnoticed.
-	// An untested release keeps Spark's own codec if it cannot read what that one writes.
-	Flush Feature = "flush"
+	// Kryo makes a task fail if it cannot write the end of a shuffle file or a cached block, as on a full disk. A driver
+	// needs it too, because it runs the tasks of a local master.
+	Kryo Feature = "kryo"
 	// Disks makes a client-mode driver refuse to write a dataset to a disk that its executors do not share. A
 	// cluster-mode driver always does that.
 	Disks Feature = "disks"

@@ -125,7 +125,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		j.defaults = executorDefaults()
 	}
 	j.findSentFiles(&o.Spec)
-	j.features = []jvm.Feature{jvm.Codecs, jvm.Files, jvm.Flush}
+	j.features = []jvm.Feature{jvm.Codecs, jvm.Files, jvm.Kryo}
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	secret := node.SecretOf(o)
 	if secret != "" {

@@ -30,7 +30,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	j := jvmSpec{
 		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, authenticates: node.SecretOf(o) != "",
-		features: []jvm.Feature{jvm.Codecs}, stock: sparkconf.IsStock(props), needsJar: true,
+		features: []jvm.Feature{jvm.Codecs, jvm.Kryo}, stock: sparkconf.IsStock(props), needsJar: true,
 	}
 	j.findSentFiles(&o.Spec)
 	p := Process{Inputs: driverPaths(props, submit[1:]), OnClassPath: j.sentFiles}

@@ -61,7 +61,7 @@ func TestDriver_Process(t *testing.T) {
 	}, "SPARK_LOCAL_IP=10.1.1.1", "APP_ENV=prod")
 	before := maps.Clone(o.Spec.SparkProperties)
 	p, written := driverOf(t, in, o, Node{Host: "node7", Bind: "10.0.0.7", Secret: " a\\ é"})
-	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -javaagent:.hearth-agent.jar=guard,codecs -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
+	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -javaagent:.hearth-agent.jar=guard,codecs,kryo -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
 		"-cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+raisedThresholds+
 		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
 		jvm.Driver+" run .hearth-spark.properties job.py"))
@@ -257,9 +257,9 @@ func TestDriver_IsGuardedIfItHasAnySecret(t *testing.T) {
 		own, shared model.Secret
 		want        string
 	}{
-		"its own":    {own: "s", want: "guard,codecs"},
-		"the shared": {shared: "s", want: "guard,codecs"},
-		"none":       {want: "codecs"},
+		"its own":    {own: "s", want: "guard,codecs,kryo"},
+		"the shared": {shared: "s", want: "guard,codecs,kryo"},
+		"none":       {want: "codecs,kryo"},
 	} {
 		o := driverRequest(nil)
 		o.SparkSecret = tc.own
@@ -271,11 +271,11 @@ func TestDriver_IsGuardedIfItHasAnySecret(t *testing.T) {
 func TestDriver_AdaptsAllocationOnlyWithHearthsDefaults(t *testing.T) {
 	submitted := props{}
 	p, _ := driverOf(t, testInstallation(), driverRequest(submitted), Node{})
-	diff(t, "with policy=fifo", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs")
+	diff(t, "with policy=fifo", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs,kryo")
 
 	sizing.Defaults{Dynamic: true}.Write(submitted)
 	p, _ = driverOf(t, testInstallation(), driverRequest(submitted), Node{})
-	diff(t, "with Hearth's defaults", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs,allocation")
+	diff(t, "with Hearth's defaults", p.Argv[1], "-javaagent:.hearth-agent.jar=codecs,kryo,allocation")
 }
 
 func TestDriver_MergesTheWorkersLists(t *testing.T) {

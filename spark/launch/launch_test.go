@@ -183,7 +183,7 @@ func TestProcess_Executor(t *testing.T) {
 	}
 	diff(t, "process", got, Process{
 		Inputs: []string{"/x.jar", "/lib"},
-		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-agent.jar=guard,codecs,files,flush -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
+		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-agent.jar=guard,codecs,files,kryo -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
 			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +
 			"-Dspark.storage.decommission.replicationReattemptInterval=1s " +

@@ -72,7 +72,7 @@ func TestStock_WorkerDefaultWithdrawsTheLeadersChoices(t *testing.T) {
 
 	submitted[sparkconf.Stock] = "false"
 	p, written = driverOf(t, in, driverRequest(submitted), Node{})
-	if written[sizing.DynamicProperty] != "true" || !slices.Contains(p.Argv, "-javaagent:.hearth-agent.jar=codecs,allocation") {
+	if written[sizing.DynamicProperty] != "true" || !slices.Contains(p.Argv, "-javaagent:.hearth-agent.jar=codecs,kryo,allocation") {
 		t.Errorf("the job's false does not override the worker's default: %q, %v", p.Argv, written)
 	}
 
@@ -83,7 +83,7 @@ func TestStock_WorkerDefaultWithdrawsTheLeadersChoices(t *testing.T) {
 }
 
 func TestProcess_FileHooksInBothDeployModes(t *testing.T) {
-	for driver, want := range map[model.JobID]string{"": "codecs,files,flush", "driver-1": "codecs,files,flush"} {
+	for driver, want := range map[model.JobID]string{"": "codecs,files,kryo", "driver-1": "codecs,files,kryo"} {
 		p, err := testInstallation().Process(executorRequest(driver), Node{}, testPaths())
 		if err != nil {
 			t.Fatal(err)

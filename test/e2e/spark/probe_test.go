@@ -258,7 +258,6 @@ var intendedDifferences = []difference{
 	{"the job's time zone and locale", `variable (LANG|LC_ALL|LC_CTYPE): `},
 	{"that reports its zone", `property spark.executor.(default|extra)JavaOptions: .* -> ".*-Dhearth.driver.timeZone=`},
 	{"has a private `TMPDIR`", `variable TMPDIR: \S+ -> "`},
-	{"have Hearth's variant of the LZ4 codec", `executor property spark.io.compression.codec: <none>`},
 	{"decommissioning and block migration turned on", `executor property spark.(storage.)?decommission.\S+: <none>`},
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
 	{"describe the submitter's machine", `^rpc: driver class path: "probe-[\d.]+jar:TEMP/:JARS" -> "probe-[\d.]+jar:CONF/:JARS"`},

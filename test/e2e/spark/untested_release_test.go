@@ -54,22 +54,6 @@ func TestSparkJava_PluginAcceptsTheTestedReleases(t *testing.T) {
 	})
 }
 
-// Hearth's codec extends Spark's, so a release that changes that class would otherwise fail every job.
-func TestSparkJava_ExecutorsGetTheFlushingCodecWhereItWorks(t *testing.T) {
-	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
-		codec := func(patch string, options ...string) string {
-			args := append(options, jvm.AgentOption(agentJar(t), jvm.Flush), janino, e2e.SparkTestdata(t, "Codec.java"), "Codec")
-			return startJava(t, s, patch, args...).Succeed(t)
-		}
-		untested := patchSpark(t, s, "spark-version-info.properties", "version="+s.Version, "version=9.9.0")
-		wantMatches(t, codec(""), "FlushingLz4Codec wrote: rows")
-		wantMatches(t, codec(untested), "FlushingLz4Codec wrote: rows")
-		otherSeed := patchSpark(t, s, "org/apache/spark/io/LZ4CompressionCodec.class", "\x97\x47\xb2\x8c", "\x97\x47\xb2\x8d")
-		wantMatches(t, codec(untested+":"+otherSeed), "WARNING: .* keeps its own codec", "LZ4CompressionCodec wrote: rows")
-		wantMatches(t, codec("", "-Dspark.io.compression.codec=lz4"), "LZ4CompressionCodec wrote: rows")
-	})
-}
-
 func TestSparkAllocation_PluginNoticesChangedInternals(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		for _, tc := range []struct{ class, old, replacement, want string }{

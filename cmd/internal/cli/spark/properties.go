@@ -216,7 +216,7 @@ func updateProperties(
 		features = append(features, jvm.Allocation)
 	}
 	if !sparkconf.IsStock(props) {
-		features = append(features, jvm.Disks)
+		features = append(features, jvm.Disks, jvm.Kryo)
 	}
 	if err := writeAgent(path+jvm.AgentJarName, props, features); err != nil {
 		return "", err

@@ -21,7 +21,7 @@ const reportsZone = "spark.executor.defaultJavaOptions=-Dhearth.driver.timeZone=
 
 func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
-		`spark.driver.defaultJavaOptions="-javaagent:JAR=guard,disks"` + "\n" +
+		`spark.driver.defaultJavaOptions="-javaagent:JAR=guard,disks,kryo"` + "\n" +
 		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\nspark.network.auth.requireAuthForStreamRequests=true\n"
 	const key = "spark.org.apache.spark.ui.JWSFilter.param.secretKey=hearthUItZ6CgM6f_oXgyeL9MjSXZ25RoxeUHttkuL2Bf7l6EgQ\n"
 	const ui = "spark.ui.filters=org.apache.spark.ui.JWSFilter\nspark.ui.killEnabled=false\n"
@@ -105,9 +105,9 @@ func TestSparkProperties_StockKeepsOnlyTheGuard(t *testing.T) {
 	worker.Labels[model.SparkLabelShufflePort] = "7337"
 	// Each step rewrites the file of the one before.
 	for _, step := range []struct{ byDefault, own, want string }{
-		{"false", "", `=guard,allocation,disks" 4 true true`},
+		{"false", "", `=guard,allocation,disks,kryo" 4 true true`},
 		{"true", "", `=guard"   `},
-		{"true", "false", `=guard,allocation,disks" 4 true true`},
+		{"true", "false", `=guard,allocation,disks,kryo" 4 true true`},
 		{"false", "true", `=guard"   `},
 	} {
 		settings := model.Settings{Policy: model.PolicyFair, SparkDefaults: map[string]string{sparkconf.Stock: step.byDefault}}
@@ -138,7 +138,7 @@ func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	}
 	for defaults, copied := range map[string]string{site: "spark.a=1\n", "": ""} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
-		want := copied + `spark.driver.defaultJavaOptions="-javaagent:` + path + jvm.AgentJarName + "=disks\"\n" + reportsZone + "spark.master=m\n"
+		want := copied + `spark.driver.defaultJavaOptions="-javaagent:` + path + jvm.AgentJarName + "=disks,kryo\"\n" + reportsZone + "spark.master=m\n"
 		if _, err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}, nil, propertiesSite{}); err != nil {
 			t.Fatal(err)
 		}

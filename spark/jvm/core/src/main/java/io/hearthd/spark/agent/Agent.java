@@ -4,7 +4,6 @@ import io.hearthd.spark.Plugins;
 import io.hearthd.spark.TestedSeries;
 import io.hearthd.spark.files.FileHooks;
 import io.hearthd.spark.guard.GuardInstaller;
-import io.hearthd.spark.shuffle.FlushingLz4Codec;
 import java.lang.instrument.Instrumentation;
 import java.util.Arrays;
 import java.util.Collections;
@@ -39,10 +38,8 @@ public final class Agent {
     if (has("files") && isTested()) {
       hookFiles(jvm);
     }
-    if (has("flush") && (isTested() || codecWorks())) {
-      // The executor overlays this with its driver's settings, so a job can name another codec.
-      System.getProperties()
-          .putIfAbsent("spark.io.compression.codec", "io.hearthd.spark.shuffle.FlushingLz4Codec");
+    if (has("kryo") && seesSpark()) {
+      reportKryoErrors(jvm);
     }
     if (has("codecs")) {
       Codecs.load();
@@ -57,16 +54,14 @@ public final class Agent {
     return TestedSeries.includes(TestedSeries.installedVersion());
   }
 
-  private static boolean codecWorks() {
+  private static void reportKryoErrors(Instrumentation jvm) {
     try {
-      FlushingLz4Codec.checkRoundTrip();
-      return true;
+      KryoClose.install(jvm);
     } catch (Throwable e) { // also a LinkageError
       System.err.println(
-          "WARNING: Hearth: this Spark release keeps its own codec, with which a full disk may drop"
-              + " rows from a shuffle: "
+          "WARNING: Hearth: with this Spark release, a full disk may drop rows from a shuffle or a"
+              + " cache: "
               + e);
-      return false;
     }
   }
 

@@ -1,5 +1,2 @@
-/**
- * Runs Spark's external shuffle service for users who do not trust each other, and keeps a full
- * disk from truncating shuffle files.
- */
+/** Runs Spark's external shuffle service for users who do not trust each other. */
 package io.hearthd.spark.shuffle;
