@@ -258,6 +258,7 @@ var intendedDifferences = []difference{
 	{"the job's time zone and locale", `variable (LANG|LC_ALL|LC_CTYPE): `},
 	{"that reports its zone", `property spark.executor.(default|extra)JavaOptions: .* -> ".*-Dhearth.driver.timeZone=`},
 	{"has a private `TMPDIR`", `variable TMPDIR: \S+ -> "`},
+	{"keeps keys out of its logs", `property spark.(scheduler.listenerbus.logSlowEvent|redaction.regex): <none>`},
 	{"decommissioning and block migration turned on", `executor property spark.(storage.)?decommission.\S+: <none>`},
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
 	{"describe the submitter's machine", `^rpc: driver class path: "probe-[\d.]+jar:TEMP/:JARS" -> "probe-[\d.]+jar:CONF/:JARS"`},

@@ -7,6 +7,7 @@ import io.hearthd.spark.driver.FailedParts;
 import io.hearthd.spark.driver.Progress;
 import io.hearthd.spark.driver.Redaction;
 import io.hearthd.spark.eventlog.EventLog;
+import io.hearthd.spark.eventlog.ProgramKeys;
 import io.hearthd.spark.files.FileClient;
 import io.hearthd.spark.files.FileServer;
 import io.hearthd.spark.files.LostConfiguration;
@@ -138,6 +139,7 @@ public final class HearthPlugin implements SparkPlugin {
       if (clusterMode) {
         Collections.addAll(parts, new EventLog(), new LostConfiguration());
       }
+      parts.add(new ProgramKeys());
       if (checksDisks) {
         disks = new SharedDisks(clusterMode);
         files = new FileServer(clusterMode);

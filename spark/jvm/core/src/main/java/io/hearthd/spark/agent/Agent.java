@@ -32,6 +32,7 @@ public final class Agent {
   /** The options are a comma-separated list of features: see jvm.Feature. */
   public static void premain(String options, Instrumentation jvm) {
     features = Arrays.asList(String.valueOf(options).split(","));
+    keepKeysOutOfLogs();
     if (has("guard")) {
       guardPorts(jvm);
     }
@@ -47,6 +48,16 @@ public final class Agent {
     if ((has(ALLOCATION) || has(DISKS)) && seesSpark()) {
       // A properties file could name the plugin too, but would then fail a JVM without this jar.
       System.setProperty(Plugins.PROPERTY, "io.hearthd.spark.HearthPlugin");
+    }
+  }
+
+  private static void keepKeysOutOfLogs() {
+    // Spark would log a slow event with all properties of its job, which only the owner may see.
+    System.getProperties().putIfAbsent("spark.scheduler.listenerbus.logSlowEvent", "false");
+    String superclass = "org/apache/logging/log4j/core/impl/DefaultLogEventFactory.class";
+    if (ClassLoader.getSystemResource(superclass) != null) {
+      System.getProperties()
+          .putIfAbsent("log4j2.logEventFactory", "io.hearthd.spark.guard.MaskingLogEvents");
     }
   }
 

@@ -37,7 +37,7 @@ public final class Relay extends ChannelInitializer<Channel> {
 
   private SslContext tls;
 
-  /** Derives the masters' token from this attempt's secret, like serverToken in spark/connect. */
+  /** Derives the masters' token from this attempt's secret, like guard.ServerToken in Go. */
   public static String deriveToken() throws Exception {
     String secret =
         new String(
