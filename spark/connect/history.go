@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -93,7 +94,7 @@ type HistoryClient struct {
 // NewHistoryClient returns a client for the server's Addr and Secret. If secure is set, it uses TLS and verifies
 // the attempt's key.
 func NewHistoryClient(s Server, secure bool, dial func(context.Context, string) (net.Conn, error)) *HistoryClient {
-	return &HistoryClient{token: serverToken(s.Secret), transport: &http.Transport{
+	return &HistoryClient{token: guard.ServerToken(s.Secret), transport: &http.Transport{
 		IdleConnTimeout: historyKeepAlive, MaxIdleConnsPerHost: browserConns, DisableCompression: true,
 		MaxResponseHeaderBytes: maxHeaderBytes,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -27,6 +27,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/test/support/simnet"
 )
 
@@ -178,7 +179,7 @@ func TestProxy_WaitsAndForwardsAllButTheToken(t *testing.T) {
 		r.check(stream.RecvMsg(&got))
 		end := stream.RecvMsg(&wrapperspb.StringValue{})
 		seen := strings.Join(stream.Trailer()["seen"], ",")
-		if got.GetValue() != "plan" || !errors.Is(end, io.EOF) || seen != "Bearer "+serverToken(testSecret)+",kept" {
+		if got.GetValue() != "plan" || !errors.Is(end, io.EOF) || seen != "Bearer "+guard.ServerToken(testSecret)+",kept" {
 			t.Errorf("got %q and then %v; the server saw the headers %s", got.GetValue(), end, seen)
 		}
 	})

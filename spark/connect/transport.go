@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/guard"
 )
 
 const (
@@ -34,11 +34,6 @@ var errStarting = errors.New("still starting Spark")
 // dialerKey is the context key of the function that dials a call's server. Unlike the transport's own
 // context, it ends with the call, so that canceled calls leave no sockets behind.
 type dialerKey struct{}
-
-// serverToken derives the token that a server expects, like Relay.java.
-func serverToken(secret model.Secret) string {
-	return fmt.Sprintf("%x", sha256.Sum256([]byte("spark-connect:"+secret.Reveal())))
-}
 
 // newTransport returns the pool of connections to servers, which close when running is done. Its dialer
 // adds TLS, because each server has its own key.
@@ -116,7 +111,7 @@ func (p *Proxy) roundTrip(call *http.Request, s Server) (*http.Response, error) 
 	if call.Body != http.NoBody {
 		out.Body = &reusableBody{ReadCloser: call.Body}
 	}
-	out.Header.Set("Authorization", "Bearer "+serverToken(s.Secret))
+	out.Header.Set("Authorization", "Bearer "+guard.ServerToken(s.Secret))
 	resp, err := p.transport.RoundTrip(out)
 	if err != nil && !errors.Is(err, errUnreachable) {
 		return nil, interrupted(out, err)

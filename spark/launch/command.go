@@ -3,12 +3,14 @@ package launch
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
@@ -78,6 +80,8 @@ type Process struct {
 	Warnings []string
 	// Inputs are the absolute paths that its settings name, such as jars and the directory of the event log.
 	Inputs []string
+	// Keys are the secrets that Spark gets, which its output must not show. Those of ProcessSpec.Secrets are missing.
+	Keys []string
 }
 
 // ClassPathDir makes the entries of --files resources on the class path, as they are on YARN. It is in the working
@@ -97,9 +101,20 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	}
 	p.Files = append(slices.Clip(p.Files), jvm.Jar(), jvm.PythonClient())
 	p.Env["SPARK_HOME"] = in.Home
+	p.Keys = slices.Concat(p.Keys, guard.Keys(node.SecretOf(o), o.Secret), knownKeys(in.Env), knownKeys(p.Env))
 	in.nameHost(p.Env, node)
 	p.Env[logVar+"STDOUT"], p.Env[logVar+"STDERR"] = paths.LogURL+"/stdout", paths.LogURL+"/stderr"
 	return p, nil
+}
+
+// knownKeys returns the values of the variables or properties that hold keys.
+func knownKeys(settings map[string]string) (keys []string) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		if model.IsKnownKey(name, settings[name]) {
+			keys = append(keys, settings[name])
+		}
+	}
+	return keys
 }
 
 // nameHost keeps Spark from looking up the machine's own name. It does that at startup, whatever addresses it is

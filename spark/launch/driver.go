@@ -74,7 +74,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	in.setPythonPath(j, paths)
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) })
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
-	p.Env, p.Files = j.env, files
+	p.Env, p.Files, p.Keys = j.env, files, knownKeys(props)
 	return p, nil
 }
 

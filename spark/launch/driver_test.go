@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
@@ -266,6 +267,14 @@ func TestDriver_IsGuardedIfItHasAnySecret(t *testing.T) {
 		p, _ := driverOf(t, testInstallation(), o, Node{Secret: tc.shared})
 		diff(t, name, p.Argv[1], "-javaagent:.hearth-agent.jar="+tc.want)
 	}
+}
+
+func TestDriver_ListsTheKeysToMask(t *testing.T) {
+	o := driverRequest(props{"spark.hadoop.fs.s3a.secret.key": "submitted", "spark.hadoop.fs.s3a.endpoint": "s3.example.org"})
+	o.SparkSecret, o.Secret, o.Spec.Command.Env = "own", "credential", []string{"AWS_SECRET_ACCESS_KEY=variable"}
+	p, written := driverOf(t, withDefaults(t, "spark.sql.catalog.shop.password site\n"), o, Node{})
+	uiKey := written["spark.org.apache.spark.ui.JWSFilter.param.secretKey"]
+	diff(t, "keys", p.Keys, []string{"submitted", "site", "own", uiKey, "credential", guard.ServerToken("credential"), "variable"})
 }
 
 func TestDriver_AdaptsAllocationOnlyWithHearthsDefaults(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/wire"
 )
@@ -183,6 +184,7 @@ func TestProcess_Executor(t *testing.T) {
 	}
 	diff(t, "process", got, Process{
 		Inputs: []string{"/x.jar", "/lib"},
+		Keys:   guard.Keys("s3", ""),
 		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-agent.jar=guard,codecs,files,kryo -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
 			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +

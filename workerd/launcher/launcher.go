@@ -82,6 +82,7 @@ type command struct {
 	onClassPath  []string // see launch.Process
 	limitMiB     int64    // the hard memory limit; 0 means none
 	warnings     []string
+	keys         []string // see launch.Process
 	visiblePaths []string // what a sandbox must not hide
 }
 
@@ -203,6 +204,7 @@ func (l *Launcher) Prepare(
 		Stdout:          filepath.Join(dir, "stdout"),
 		Stderr:          filepath.Join(dir, "stderr"),
 		Header:          c.preamble(lr),
+		Masked:          c.keys,
 		Cores:           lr.Cores,
 		MemoryMiB:       lr.MemoryMiB,
 		MemoryLimitMiB:  c.limitMiB,

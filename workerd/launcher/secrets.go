@@ -22,8 +22,9 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// PlaceSecrets writes the secret files of lr, and adds its secret variables to req. values holds the secrets
-// by name, and may lack optional ones, of which the process's stderr then warns. It must follow CreateTemp.
+// PlaceSecrets writes the secret files of lr, adds its secret variables to req, and masks the secrets in the output
+// of Spark. values holds the secrets by name, and may lack optional ones, of which the process's stderr then warns.
+// It must follow CreateTemp.
 func (l *Launcher) PlaceSecrets(
 	lr *wire.LaunchRequest, user *account.Account, values map[string]model.Secret, req *supervisor.StartRequest,
 ) error {
@@ -55,6 +56,9 @@ func (l *Launcher) PlaceSecrets(
 	}
 	for target, name := range own {
 		value := values[name].Reveal()
+		if lr.Spec.UsesSpark() && utf8.ValidString(value) { // Spark and its libraries may log it unasked
+			req.Masked = append(req.Masked, value)
+		}
 		switch variable, isFile := strings.CutPrefix(target, model.SecretFilePrefix); {
 		case !has(name):
 		case target == sparkconf.Keytab:

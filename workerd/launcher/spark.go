@@ -102,6 +102,7 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 		onClassPath:  p.OnClassPath,
 		limitMiB:     lr.Spec.Spark.MemoryLimitMiB,
 		warnings:     p.Warnings,
+		keys:         p.Keys,
 	}, nil
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/unixsocket"
+	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 
 // Client is the agent's connection to the supervisor. It is safe for concurrent use. Each call
@@ -77,7 +78,8 @@ func attachConn(ctx context.Context, conn net.Conn, workerID string) (*Client, e
 	c.loops.Go(c.readLoop)
 	c.loops.Go(c.writeLoop)
 	c.loops.Go(c.eventLoop)
-	resp, err := c.call(ctx, &request{Hello: &helloRequest{Versions: []int{ProtocolVersion}, WorkerID: workerID}})
+	hello := &helloRequest{Versions: []int{ProtocolVersion, versionWithoutMasking}, WorkerID: workerID}
+	resp, err := c.call(ctx, &request{Hello: hello})
 	if err == nil && resp.Hello == nil {
 		err = errors.New("hello: unexpected response from supervisor")
 	}
@@ -120,6 +122,11 @@ func (c *Client) Close() error {
 func (c *Client) Start(ctx context.Context, req StartRequest) (Started, error) {
 	if err := checkStart(&req, c.info.WorkerID); err != nil {
 		return Started{}, err
+	}
+	tooLong := func(secret string) bool { return len(secret) > logfile.MaxMaskedBytes } // they might overfill the frame
+	req.Masked = slices.DeleteFunc(slices.Clone(req.Masked), tooLong)
+	if c.info.Version == versionWithoutMasking {
+		req.Masked = nil
 	}
 	resp, err := c.call(ctx, &request{Start: &req})
 	if err != nil {

@@ -218,7 +218,7 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 // event.
 func (s *Server) attach(a *agentConn, req *request) error {
 	hello := req.Hello
-	if !slices.Contains(hello.Versions, ProtocolVersion) {
+	if !slices.Contains(hello.Versions, ProtocolVersion) && !slices.Contains(hello.Versions, versionWithoutMasking) {
 		detail := fmt.Sprintf("supervisor uses protocol version %d, agent supports %v", ProtocolVersion, hello.Versions)
 		return &Error{ReasonVersion, detail}
 	}

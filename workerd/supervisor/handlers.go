@@ -161,7 +161,7 @@ func (s *Server) prepareSpawn(e *entry, req *StartRequest) (err error) {
 }
 
 func outputOptions(req *StartRequest) logfile.Options {
-	var opts logfile.Options
+	opts := logfile.Options{Masked: req.Masked}
 	if rot := req.Rotation; !rot.Disabled {
 		opts.MaxBytes = cmp.Or(rot.MaxBytes, DefaultRotateBytes)
 		opts.KeepFiles = cmp.Or(rot.KeepFiles, DefaultRotateFiles)

@@ -13,7 +13,10 @@ import (
 
 // ProtocolVersion is the socket protocol version, which the hello checks. Raise it when a request changes:
 // a supervisor rejects unknown fields. It outlives an upgrade, so agents must keep supporting released versions.
-const ProtocolVersion = 4
+const ProtocolVersion = 5
+
+// versionWithoutMasking lacks only StartRequest.Masked, so agents and supervisors also accept a peer that has it.
+const versionWithoutMasking = 4
 
 // Marker variables, which attribute a process to its worker and entry.
 const (

@@ -404,6 +404,22 @@ func TestOutput_DirectWithoutRotation(t *testing.T) {
 	diff(t, "stdout", r.content(req.Stdout), req.Stdout+"\nmore\n")
 }
 
+func TestOutput_MasksSecretsUnlessTheSupervisorIsOlder(t *testing.T) {
+	testtier.Real(t)
+	r := newRig(t)
+	for version, want := range map[int]string{ProtocolVersion: "*********(redacted)\n", versionWithoutMasking: "correct-horse\n"} {
+		r.c.info.Version = version // an older supervisor would reject the field
+		req := r.request(fmt.Sprint("a/", version), `printf correct-; echo horse; echo correct-horse >&2`)
+		req.Masked = []string{"correct-horse", strings.Repeat("x", MaxFrameBytes)}
+		if _, err := r.c.Start(r.ctx(), req); err != nil {
+			t.Fatal(err)
+		}
+		r.exit(req.Key)
+		diff(t, "stdout", r.content(req.Stdout), want)
+		diff(t, "stderr ends with "+want, strings.HasSuffix(r.content(req.Stderr), want), true)
+	}
+}
+
 func TestStart_RunAs(t *testing.T) {
 	testtier.Real(t)
 	if os.Geteuid() != 0 {

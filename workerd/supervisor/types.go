@@ -56,6 +56,8 @@ type StartRequest struct {
 	Stderr string `json:"stderr"`
 	// Header is written to Stderr before the process starts.
 	Header string `json:"header,omitempty"`
+	// Masked lists the secrets to keep out of both output files; see logfile.Options.
+	Masked []string `json:"masked,omitempty"`
 	// Rotation applies to both output files.
 	Rotation Rotation `json:"rotation"`
 	// Cores sets the CPU weight and the process limit; 0 counts as 1.

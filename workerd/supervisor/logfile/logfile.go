@@ -16,13 +16,15 @@ import (
 
 // Options configures a Stream.
 type Options struct {
-	// MaxBytes is the size at which the file is rotated. With 0, the process writes directly to
-	// the file and there is no limit.
+	// MaxBytes is the size at which the file is rotated. With 0, there is no limit, and unless
+	// Masked is set, the process writes directly to the file.
 	MaxBytes int64
 	// KeepFiles is the number of files to keep, including the current one.
 	KeepFiles int
 	// Account, if set, owns the files and the pipe. A process of another user needs that to open /dev/stdout.
 	Account *Account
+	// Masked lists the secrets to replace in the output.
+	Masked []string
 }
 
 // Account is a user and group ID.

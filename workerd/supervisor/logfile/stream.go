@@ -17,7 +17,8 @@ const copyBufferBytes = 32 << 10
 // Stream copies one output stream of a process to a file. After Open, pass Fd to the process, then
 // call either Start or Discard.
 type Stream struct {
-	log *logFile
+	log  *logFile
+	mask *masker // may be nil
 	// child is inherited by the process. The parent's copy is closed after the spawn.
 	child *os.File
 	// r is the read end of the pipe, or nil if the process writes directly to the file.
@@ -26,16 +27,16 @@ type Stream struct {
 	done    chan struct{} // closed when copying has ended
 }
 
-// Open opens the file at path for appending and, if it is to be rotated, creates a pipe for the
-// process.
+// Open opens the file at path for appending and, if it is to be rotated or masked, creates a pipe for
+// the process.
 // buffers is an initially empty pool that Streams share.
 func Open(path string, opts Options, buffers *sync.Pool) (*Stream, error) {
 	log, err := openLog(path, opts)
 	if err != nil {
 		return nil, err
 	}
-	st := &Stream{log: log, buffers: buffers, done: make(chan struct{})}
-	if opts.MaxBytes == 0 {
+	st := &Stream{log: log, mask: newMasker(opts.Masked), buffers: buffers, done: make(chan struct{})}
+	if opts.MaxBytes == 0 && st.mask == nil {
 		st.child = log.f
 		return st, nil
 	}
@@ -61,8 +62,8 @@ func Open(path string, opts Options, buffers *sync.Pool) (*Stream, error) {
 // Fd returns the descriptor to pass to the process.
 func (st *Stream) Fd() uintptr { return st.child.Fd() }
 
-// Print appends text to the file. Call it only before Start.
-func (st *Stream) Print(text string) { st.log.write([]byte(text)) }
+// Print appends whole lines to the file. Call it only before Start.
+func (st *Stream) Print(text string) { st.log.write(st.mask.next([]byte(text))) }
 
 // Append adds a line to the file. Call it only after Done is closed.
 func (st *Stream) Append(line string) {
@@ -108,6 +109,7 @@ func (st *Stream) copy() {
 			return ready
 		})
 	}
+	st.log.write(st.mask.rest())
 }
 
 // copyOnce copies at most one buffer from the pipe fd. more is false at the end of the output, and ready is false if
@@ -128,7 +130,7 @@ func (st *Stream) copyOnce(fd int) (more, ready bool) {
 		case err != nil || n <= 0:
 			return false, true
 		default:
-			st.log.write(buf[:n])
+			st.log.write(st.mask.next(buf[:n]))
 			return true, true
 		}
 	}
