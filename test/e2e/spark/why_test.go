@@ -99,7 +99,7 @@ func TestSparkFailures_WhyNamesCauseAndRemedy(t *testing.T) {
 
 func TestSparkFailures_WhyFullDiskWithSecrets(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		const secret = "No space left on device"
+		const secret = "No space" // a part of the error that is too short to be masked in the log
 		disk := e2e.MountVolume(t, t.TempDir(), 32)
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, withEnvScript(t, s, "SPARK_LOCAL_DIRS="+disk.Dir))
 		e2e.StartHearth(t, c.Env(c.MasterList), secret+"\n", "secret", "set", "db").Wait(t).WantCode(t, 0)
