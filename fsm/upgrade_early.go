@@ -236,6 +236,9 @@ func (t *tx) signInEarly(c *replogv1.Command, p *replogv1.SignIn) Result {
 		}
 		settings = settings.WithIdentities(identity)
 	}
+	if len(p.GetHash()) == 0 {
+		return reject(model.RejectInvalid, "the sign-in has no token")
+	}
 	tok, res, _ := t.signOnToken(c, identity.User, p)
 	if tok == nil {
 		return res
