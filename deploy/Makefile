@@ -80,8 +80,11 @@ patched-go:
 		echo "a release needs $$wanted or later for its security fixes, but this is $$($(GO) env GOVERSION):" \
 			"install it, or set GOTOOLCHAIN=auto" >&2; exit 1; }
 
+release-fixture: FIXTURE = $(or $(TAG),$(shell git rev-parse --short=8 HEAD))
 release-fixture: ## add a sample of the data that later versions must open (TAG=v0.1.0; default: the current commit)
-	$(GO) test -count=1 -run '^TestReleases_DataOpens' ./cmd/hearth -record $(or $(TAG),$$(git rev-parse --short=8 HEAD))
+	$(GO) test -count=1 -run '^TestReleases_DataOpens' ./cmd/hearth -record $(FIXTURE)
+	$(GO) test -count=1 -run '^TestReplay_Newest' ./fsm
+	cp -n fsm/testdata/replay/newest.zst fsm/testdata/replay/$(FIXTURE).zst
 
 # Go takes the binary's version from the tag, and package names the files after the binary's version.
 release: valid-tag patched-go ## build the files and notes of a tagged release in dist/ (TAG=v0.1.0)

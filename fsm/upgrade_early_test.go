@@ -66,13 +66,37 @@ func (w *world) restarted() *world {
 	return next
 }
 
+// EarlyReplay follows a log of commit 1b76cdd1. It is exported for replay_test.go.
+type EarlyReplay struct {
+	created map[string]uint64 // that version also stored the entry that had created each secret
+}
+
+func (*EarlyReplay) Mark(entry []byte) []byte { return markedEarly(entry) }
+
+// Hash returns the state hash as that commit computed it. It must be called after every entry.
+func (r *EarlyReplay) Hash(v *View) string {
+	hash, stillThere := v.s.hash, map[string]uint64{}
+	for s := range v.Secrets {
+		key := string(secretKey(s.Owner, s.Name))
+		stillThere[key] = r.created[key]
+		if r.created[key] == 0 {
+			stillThere[key] = v.Index()
+		}
+		p := codec.StoredSecretToProto(s)
+		p.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 6, protowire.VarintType), stillThere[key]))
+		hash.add(retiredSecretFields(p))
+	}
+	r.created = stillThere
+	return hash.String()
+}
+
 // hashes-early.txt has the hashes that commit 1b76cdd1 computed for the start of the golden log.
 func TestEarlyLog_HasItsOldOutcomes(t *testing.T) {
 	t.Parallel()
-	lines, w, created := readLines(t, goldenLog), newWorld(t), map[string]uint64{}
+	lines, w, early := readLines(t, goldenLog), newWorld(t), &EarlyReplay{}
 	for i, want := range readLines(t, filepath.Join("testdata", "log", "hashes-early.txt")) {
 		if lines[i] == "" {
-			w, created = newWorld(t), map[string]uint64{}
+			w, early = newWorld(t), &EarlyReplay{}
 			continue
 		}
 		var c replogv1.Command
@@ -80,19 +104,7 @@ func TestEarlyLog_HasItsOldOutcomes(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.doEarly(&c)
-		got, stillThere := w.v().s.hash, map[string]uint64{}
-		for s := range w.v().Secrets { // that version also stored the entry that had created each secret
-			key := string(secretKey(s.Owner, s.Name))
-			stillThere[key] = created[key]
-			if created[key] == 0 {
-				stillThere[key] = w.index
-			}
-			p := codec.StoredSecretToProto(s)
-			p.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 6, protowire.VarintType), stillThere[key]))
-			got.add(retiredSecretFields(p))
-		}
-		created = stillThere
-		if got.String()[:8] != want {
+		if got := early.Hash(w.v()); got[:8] != want {
 			t.Fatalf("%s:%d: state hash = %s, want %s", goldenLog, i+1, got, want)
 		}
 	}

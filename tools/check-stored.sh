@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 buf=$(realpath "$1")
-released=7fe250dc # every commit from this one on counts as released
+released=7fe250dc # the first commit that counts as released
 interfaces=cmd/testdata/releases/interfaces.txt
 status=0
 work=$(mktemp -d)
@@ -33,14 +33,16 @@ frozen() {
 }
 
 check_fixtures() {
-	local commit file snapshots='fsm/testdata/snapshot' archives='cmd/testdata/releases/*/*'
-	frozen "$released" "$snapshots"
+	local commit file
+	# The newest random log may be recorded again. A fixture of its feature level comes with a log that may not.
+	local fixtures=(fsm/testdata/snapshot 'cmd/testdata/releases/*/*' fsm/testdata/replay ':!fsm/testdata/replay/newest.zst')
+	frozen "$released" fsm/testdata/snapshot
 	while read -r commit; do
-		git diff-tree -r -m -z --no-commit-id --name-only --no-renames --diff-filter=A "$commit" -- "$snapshots" "$archives" >"$work/added"
+		git diff-tree -r -m -z --no-commit-id --name-only --no-renames --diff-filter=A "$commit" -- "${fixtures[@]}" >"$work/added"
 		while read -r -d '' file; do
 			frozen "$commit" "$file"
 		done <"$work/added"
-	done < <(git log --full-history --format=%h "$released..HEAD" -- "$snapshots" "$archives")
+	done < <(git log --full-history --format=%h "$released..HEAD" -- "${fixtures[@]}")
 }
 
 check_golden_log() {
