@@ -164,6 +164,27 @@ func TestRestarts_CommandWithoutTheFlagRunsAgainAndSaysSo(t *testing.T) {
 	}
 }
 
+// A reason is replicated state, so the text of a lower level must not change.
+func TestAtMostOnce_SingleCommandNamesTheRemedyFromLevel4(t *testing.T) {
+	t.Parallel()
+	const plain = "and not run again because of --retries 0"
+	for level, want := range map[uint32]string{
+		FeatureLevel3: plain,
+		FeatureLevel4: plain + ", the default of a single command; with --retries 1, it would start again",
+	} {
+		for way, lose := range waysToLoseAProcess() {
+			r := newOnceRig(t, atMostOnce(batchSpec(1, 1)))
+			for next := uint32(FeatureLevel3); next <= level; next++ {
+				r.must(&replogv1.Command{Kind: &replogv1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &replogv1.RaiseFeatureLevel{Level: next}}})
+			}
+			lose(r)
+			if got := r.job(r.ref.Job).Reason; !strings.HasSuffix(got, want) {
+				t.Errorf("level %d, %s: got %q, want it to end with %q", level, way, got, want)
+			}
+		}
+	}
+}
+
 func TestAtMostOnce_KilledExecutorOrLateLaunchIsNotReplaced(t *testing.T) {
 	t.Parallel()
 	for _, kill := range []func(model.JobID, ...int32) *replogv1.Command{killExecs, lateExecs} {

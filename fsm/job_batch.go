@@ -88,7 +88,7 @@ func (t *tx) handleBatchExit(a *model.Job, e *model.Executor, ran bool) {
 // crashes and OOM kills are bounded too, because the index may be their cause.
 func (t *tx) retryIndex(a *model.Job, e *model.Executor, ran bool) {
 	if a.Spec.AtMostOnce && ran && e.Cause != model.CauseApp { // failAttempt finds no retry for CauseApp
-		failIndex(a, e)
+		t.failIndex(a, e)
 		return
 	}
 	if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
@@ -100,7 +100,7 @@ func (t *tx) retryIndex(a *model.Job, e *model.Executor, ran bool) {
 		x.Crashes++
 	}
 	if x.Crashes >= model.MaxCrashes {
-		failIndex(a, e)
+		t.failIndex(a, e)
 		return
 	}
 	if ran {
@@ -136,7 +136,7 @@ func (t *tx) failAttempt(a *model.Job, e *model.Executor) {
 		acquit(j, x.FailedOn[0]) // the index fails elsewhere too
 	}
 	if final {
-		failIndex(a, e)
+		t.failIndex(a, e)
 		return
 	}
 	if !untried {
@@ -171,11 +171,11 @@ func (t *tx) releaseRetries(a *model.Job) {
 }
 
 // failIndex gives up on e's index. The first such index determines the job's exit code.
-func failIndex(a *model.Job, e *model.Executor) {
+func (t *tx) failIndex(a *model.Job, e *model.Executor) {
 	j := a.Batch
 	j.Failed++
 	if j.Failed == 1 {
-		a.ExitCode, j.FirstFailure = indexFailure(a, e)
+		a.ExitCode, j.FirstFailure = t.indexFailure(a, e)
 		if a.Spec.Completions > 1 {
 			j.FirstFailure = fmt.Sprintf("%d: %s", e.Batch.Index, j.FirstFailure)
 		}
@@ -187,9 +187,9 @@ func failIndex(a *model.Job, e *model.Executor) {
 }
 
 // indexFailure returns the exit code and the reason of an index that has failed for good.
-func indexFailure(a *model.Job, e *model.Executor) (exitCode int, reason string) {
+func (t *tx) indexFailure(a *model.Job, e *model.Executor) (exitCode int, reason string) {
 	if a.Spec.AtMostOnce && interrupted(e) {
-		return lastRun(e)
+		return t.lastRun(a, e)
 	}
 	return exitCodeOf(e), describe(e)
 }

@@ -29,7 +29,7 @@ func (t *tx) handleExecutorExit(a *model.Job, e *model.Executor, before model.Ex
 		return
 	}
 	if a.Spec.AtMostOnce && ran {
-		t.endJob(a, failed(lastRun(e)))
+		t.endJob(a, failed(t.lastRun(a, e)))
 		return
 	}
 	// stableSince visits every executor. Only an exit that may count as a failure needs it, once per

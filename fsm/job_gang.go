@@ -103,7 +103,7 @@ func (t *tx) restartGang(a *model.Job) {
 	j.Gang.Aborted, a.Completed = false, 0
 	t.retryIndex(a, e, true) // other members may have run, even if the culprit has not
 	if j.Failed > 0 {
-		_, reason := indexFailure(a, e)
+		_, reason := t.indexFailure(a, e)
 		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, reason)))
 		return
 	}

@@ -77,7 +77,8 @@ type JobSpec struct {
 	// moves it to Job.PythonLock, so it is empty in Job.Spec.
 	PythonLock string
 	// AtMostOnce is set by an explicit --retries 0. A process that may have started is then never replaced, even if its
-	// worker was lost or drained or it was preempted. Its index, service or driver fails instead.
+	// worker was lost or drained or it was preempted. Its index, service or driver fails instead. The leader sets it
+	// for a single command without Retries.
 	AtMostOnce bool
 
 	// The following fields are for applications.
@@ -137,6 +138,12 @@ func (s JobSpec) Clone() JobSpec {
 
 // IsDriver reports whether the spec is that of a cluster-mode driver.
 func (s *JobSpec) IsDriver() bool { return s.Kind == KindDriver }
+
+// IsSingleCommand reports whether the spec is that of a batch job with one index, and not of an array or a larger gang.
+func (s *JobSpec) IsSingleCommand() bool { return s.Kind == KindBatch && s.Completions == 1 }
+
+// CommandsRunOnce reports whether the job is a batch job whose commands fail for good if they are preempted.
+func (s *JobSpec) CommandsRunOnce() bool { return s.Kind == KindBatch && s.AtMostOnce }
 
 // LongRunning reports whether the job is meant to run for ever: it is a service or a supervised driver.
 func (s *JobSpec) LongRunning() bool { return s.Kind == KindService || s.Supervise }

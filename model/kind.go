@@ -103,7 +103,7 @@ func (s *JobSpec) Policy() Policy {
 	if s.IsDriver() && !s.Supervise { // it will end by itself, and another attempt would repeat its work
 		p.Drain = DrainWait
 	}
-	if s.AtMostOnce && s.Kind == KindBatch { // a drain must not kill a command that has only just started
+	if s.CommandsRunOnce() { // a drain must not kill a command that has only just started
 		p.Drain = DrainWait
 	}
 	if s.AtMostOnce && s.Kind == KindService { // the exit fails the service before a replacement can start

@@ -19,7 +19,8 @@ func (s Settings) ShareAfterMs() int64 { return 12 * s.PreemptAfterMs }
 // paused, before it kills running tasks. It is 40 s by default, so that the job still starts within a minute.
 func (s Settings) StartWaitMs() int64 { return 8 * s.PreemptAfterMs }
 
-// TaskGraceMs returns how long a paused executor may finish its tasks. It is ten minutes by default.
+// TaskGraceMs returns how long a paused executor may finish its tasks, and how long a job waits before it preempts a
+// command of its own priority that would not run again. It is ten minutes by default.
 func (s Settings) TaskGraceMs() int64 {
 	const mostMs = 10 * 60 * 1000
 	return min(60*s.PreemptGraceMs, mostMs)
