@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
 // want is the demand of a profile that is below its target.
@@ -66,7 +67,7 @@ func (x *Explainer) activeApp(a *model.Job, out api.Why) api.Why {
 	reasons = append(reasons, x.borrowing(a)...)
 	reasons = append(reasons, x.portInUse(a)...)
 	if out.Waiting {
-		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
+		out.AgeMs = max(0, x.v.Tick()-preempt.WaitingSince(x.v, a))
 		out.Remedy = x.remedy(a, reasons)
 	} else if a.Spec.Kind == model.KindSpark {
 		reasons = slices.Concat(reasons, x.appFailures(a))
@@ -185,19 +186,6 @@ func totals(a *model.Job) (wanted, live int) {
 		live += a.Live[id]
 	}
 	return wanted, live
-}
-
-// waitingSince returns the latest tick at which the application was submitted, asked for more executors, or lost one.
-// A notebook that has been idle for an hour has not waited for that hour.
-func (x *Explainer) waitingSince(a *model.Job) int64 {
-	since := max(model.WaitingSince(a), a.RaisedTick)
-	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
-		if !e.State.Live() {
-			since = max(since, e.StateTick)
-		}
-		return true
-	})
-	return since
 }
 
 // overall returns the reasons that block the whole application. They take precedence over
@@ -322,7 +310,7 @@ func (x *Explainer) profile(a *model.Job, w *want) []api.WhyReason {
 		}
 	}
 	if len(a.Holds) == 0 {
-		out = append(out, x.preemption(a, w.profile, x.waitingSince(a), out)...)
+		out = append(out, x.preemption(a, w.profile, preempt.WaitingSince(x.v, a), out)...)
 	}
 	for i := range out {
 		out[i].Profile = w.profile

@@ -52,6 +52,8 @@ func (x *Explainer) stopping(holds []model.Hold) []api.WhyReason {
 type prospect struct {
 	victims []*model.Executor
 	ok      bool
+	// awaitsCommands is set if the claim becomes possible only at preempt.Search.AwaitsCommandsUntil.
+	awaitsCommands bool
 }
 
 // preemption says when preemption will free the capacity that the reasons show as taken, or why it
@@ -89,6 +91,9 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	if !p.ok {
 		return append(x.reserved(d), no("the job cannot preempt: "+x.obstacle(d, rivals))...)
 	}
+	if p.awaitsCommands {
+		return x.awaitedCommands(j, p.victims)
+	}
 	if paused := x.pausedFor(j); len(paused) > 0 {
 		return paused
 	}
@@ -115,6 +120,20 @@ func (x *Explainer) preemption(j *model.Job, profile int, since int64, reasons [
 	return []api.WhyReason{r}
 }
 
+// awaitedCommands explains that a job may preempt its victims only later, because some of them would fail. The time
+// is an upper bound, because the leader may know that the job has waited for longer.
+func (x *Explainer) awaitedCommands(j *model.Job, victims []*model.Executor) []api.WhyReason {
+	commands := slices.DeleteFunc(slices.Clone(victims), func(e *model.Executor) bool {
+		return !x.search.Trial().FailsCommand(e)
+	})
+	leftMs := x.search.AwaitsCommandsUntil(j) - x.v.Tick()
+	return []api.WhyReason{{
+		Code: api.WhyPreempting, LeftMs: leftMs,
+		Text: fmt.Sprintf("commands without retries fail if they are preempted, so the job waits up to %s more "+
+			"for them to end, and will then probably preempt %s", seconds(leftMs), x.textJobsOf(commands)),
+	}}
+}
+
 func (x *Explainer) beginSearch() {
 	if x.search == nil {
 		x.search = preempt.NewSearch(x.v, preempt.Options{WorkerBlocked: x.opt.WorkerBlocked})
@@ -129,9 +148,15 @@ func (x *Explainer) prospectOf(j *model.Job, d *fairshare.Demand) prospect {
 	if d.Spark { // it may also preempt its own user's Spark jobs, depending on what it has
 		key += fmt.Sprint(" ", model.CoresWithHolds(j), x.search.Trial().Guaranteed[j.ID], scheduler.Urgent(j))
 	}
+	mustWait := x.search.Trial().HasCommands() && x.v.Tick() < x.search.AwaitsCommandsUntil(j)
+	key += fmt.Sprint(" ", mustWait)
 	p, known := x.prospects[key]
 	if !known {
 		p.victims, p.ok = x.search.For(j, d.Profile)
+		if !p.ok && mustWait {
+			p.victims, p.ok = x.search.ForLater(j, d.Profile)
+			p.awaitsCommands = p.ok
+		}
 		x.prospects[key] = p
 	}
 	return p

@@ -34,6 +34,9 @@ type Demand struct {
 	// MayStallStream is set if a stream's only executor may stop before its replacement has started. DemandOf does not
 	// set it.
 	MayStallStream bool
+	// WaitedForCommands is set if the claimant has waited for TaskGraceMs; see Trial.AwaitsCommand. DemandOf does not
+	// set it.
+	WaitedForCommands bool
 }
 
 // MinCores returns the fewest cores with which one process can start.

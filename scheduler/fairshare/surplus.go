@@ -65,6 +65,9 @@ func (tr *Trial) MayShrink(process *model.Executor, cores int) bool {
 	if Exempt(job, queue, queue.Priority) || job.InBarrier || model.BreaksGang(job, process.Profile, 1) {
 		return false
 	}
+	if tr.FailsCommand(process) { // no job waits for these cores
+		return false
+	}
 	if tr.NeedsHandover(process, 1) {
 		replacement := job.Profiles[process.Profile].Amount(process.Cores - cores)
 		if replacement.Cores == 0 || replacement.MemoryMiB > tr.FreeMiB(process.Worker) {

@@ -58,7 +58,7 @@ type Trial struct {
 	byStart  map[model.Scope][]subtotal      // cache of subtotalsByStart
 	streams  map[model.Tenant]model.Amount   // the smallest executors that would keep a tenant's streams running
 
-	hasStreams bool
+	hasStreams, hasCommands bool
 
 	inBarrier map[model.Tenant][]model.JobID // cache of barrierYields
 }
@@ -90,6 +90,7 @@ func NewTrial(s State) *Trial {
 			tr.addShielded(tr.Job(process.Job), process.Amount())
 		}
 		tr.hasStreams = tr.hasStreams || tr.runsStream(process)
+		tr.hasCommands = tr.hasCommands || tr.FailsCommand(process)
 		if tr.isLastOfStream(process, 1) {
 			tr.countStream(process)
 		}

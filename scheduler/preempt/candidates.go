@@ -12,8 +12,10 @@ const maxCompared = 16
 // maxComparedInGang is the same bound for all members of a gang together. Each member gets at least one.
 const maxComparedInGang = 256
 
-// driverCost exceeds the cost of any executors. A driver is the last choice, because its applications
-// fail with it.
+// commandCost is added for a command that would not run again, so that a claim fails as few as it can.
+const commandCost = 1 << 48
+
+// driverCost exceeds the cost of any executors that are replaced, because a driver's applications fail with it.
 const driverCost = 1 << 40
 
 // barrierCost is that of an executor in a barrier stage, whose job may fail with it.
@@ -47,6 +49,9 @@ func (s *Search) cheapestHold(req *request, prog *progress) (best draft, found b
 		// The victims lose no more than the hold needs. Only a worker with room or a stopping process
 		// could beat that, and those are offered first.
 		exactFit := bestCost <= int64(cores)
+		if req.failsCommands && req.ReservedTick == 0 { // one command fails in any case
+			exactFit = bestCost <= commandCost+int64(cores)
+		}
 		noStoppingLeft := prog.nextStopping == len(s.trial.Stopping)
 		if exactFit && s.trial.Room(id).Cores == 0 && noStoppingLeft {
 			break
@@ -60,6 +65,9 @@ func (s *Search) cheapestHold(req *request, prog *progress) (best draft, found b
 // that has run for an hour.
 func (s *Search) cost(req *request, d draft) (sum int64) {
 	for _, victim := range d.victims {
+		if s.trial.FailsCommand(victim) {
+			sum += commandCost
+		}
 		switch {
 		case !victim.State.Live():
 			// It exits anyway.
@@ -113,6 +121,8 @@ type progressKey struct {
 	pauseFilter     pauseFilter
 	endsOverbooking bool
 	mayStallStream  bool
+	failsCommands   bool
+	waited          bool
 	// job is set if the request may preempt other Spark jobs of its tenant, which depends on the claimant itself.
 	job model.JobID
 }
@@ -129,6 +139,8 @@ func (s *Search) progressKey(req *request) progressKey {
 		pauseFilter:     req.pauseFilter,
 		endsOverbooking: req.EndsOverbooking,
 		mayStallStream:  req.MayStallStream,
+		failsCommands:   req.failsCommands,
+		waited:          req.failsCommands && req.WaitedForCommands,
 	}
 	job := s.trial.Job(req.Claimant)
 	likeOtherDrivers := job.IsDriver() && !scheduler.Urgent(job)

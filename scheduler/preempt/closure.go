@@ -66,14 +66,15 @@ func (s *Search) closeWorkersFor(req *request) {
 }
 
 // awaitsBorrower reports whether a reservation of the given priority keeps a worker closed until this
-// process exits. It does so only for exempt borrowers.
+// process exits. It does so only for exempt borrowers, and for commands that it may not preempt yet.
 //
 // Such a borrower may never exit, so the wait has a timeout: the age that the reservation had when the
 // borrower started. If Ann reserves at 10:00 and Ben's driver starts at 10:10, the worker is closed until
 // 10:20. For a driver that starts then, it is closed until 10:40. The timeout keeps growing, so in the end
 // it outlasts any driver that does exit.
 func (s *Search) awaitsBorrower(req *request, priority int, p *jobProcess) bool {
-	if !req.LendsTo(p.Executor) || !fairshare.Exempt(p.job, p.queue, priority) {
+	spared := fairshare.Exempt(p.job, p.queue, priority) || s.trial.AwaitsCommand(&req.Demand, p.Executor)
+	if !req.LendsTo(p.Executor) || !spared {
 		return false
 	}
 	if p.queue.Priority > priority {
@@ -116,7 +117,8 @@ func (cs Closures) against(v View, id model.JobID, forClaim bool) Closures {
 		case forClaim && c.barsAllClaims:
 			return true
 		}
-		return fairshare.Exempt(job, queue, c.priority) // work that can be preempted may still borrow
+		// Work that can be preempted, and then runs again, may still borrow.
+		return fairshare.Exempt(job, queue, c.priority) || job.Spec.CommandsRunOnce()
 	}
 	return slices.DeleteFunc(slices.Clone(cs), func(c Closure) bool { return !mustObey(c) })
 }

@@ -27,6 +27,7 @@
 //     start after the reservation are its borrowers, and it may preempt them. The rest is older work.
 //   - A process is exempt if the claimant may never preempt it, such as a driver of equal priority.
 //     A Closure closes workers to new exempt borrowers, so that a reservation can start.
+//   - A command that runs at most once fails if it is preempted, so it is the last choice. See at_most_once.go.
 //   - An idle Spark Connect server yields: it stops for waiting work regardless of ratios. See Yield.
 //   - A tick is a reading of the cluster's clock, in ms.
 //

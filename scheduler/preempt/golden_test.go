@@ -49,6 +49,7 @@ func TestHarm_CostsMatchTheGoldenFile(t *testing.T) {
 		{"A job of one brief task arrives where executors of a named size fill the memory", startWithoutMemory},
 		{"A job needs 10 GiB, 30 s before paused executors finish their tasks", startBesidePausedExecutors},
 		{"An hour of a job that has four executors of one core to merge", smallExecutors},
+		{"A job arrives where commands that do not end fill the cores", besideCommands},
 	} {
 		got += "\n" + scenario.title + "\n\n" + costTable(scenario.run(t))
 	}
@@ -210,6 +211,25 @@ func startBesidePausedExecutors(t *testing.T) []costRow {
 	large := tm.start(sparkJob{user: "bob", mode: clientMode, tasks: 1, taskSeconds: 5, conf: "spark.executor.memory=9g"})
 	tm.finish(large)
 	return []costRow{rowOf("paused job", long), rowOf("growing job", growing), rowOf("new job", large)}
+}
+
+func besideCommands(t *testing.T) (rows []costRow) {
+	t.Helper()
+	for _, tasks := range []int{1, 200, 2000} {
+		for _, retries := range []int{1, 0} {
+			tm, spec := smallTeam(t), batchWith(1)
+			tm.allowAtMostOnce()
+			spec.LimitRetries(retries)
+			for range 24 {
+				tm.must(submitJob(spec))
+			}
+			tm.run(30)
+			job := tm.start(sparkJob{user: "bob", tasks: tasks, taskSeconds: 5})
+			tm.finish(job)
+			rows = append(rows, rowOf(fmt.Sprintf("%d tasks, retries %d", tasks, retries), job))
+		}
+	}
+	return rows
 }
 
 // keepDataMostly runs a job that keeps data for 80 s in every 90 s.

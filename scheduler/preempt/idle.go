@@ -60,6 +60,7 @@ type outlook int
 
 const (
 	cannotStart outlook = iota
+	startsByFailingCommands
 	startsByPreemptingDrivers
 	startsByPreemptingExecutors
 	startsOnFreeCapacity
@@ -104,7 +105,7 @@ func (y *Yield) For(id model.JobID) []Idle {
 	if y.outlookOf(id, y.searchWithoutFirst(all)) == cannotStart {
 		return nil // they cannot help
 	}
-	return y.chooseNeeded(id, all, startsByPreemptingDrivers) // any way to start will do
+	return y.chooseNeeded(id, all, startsByFailingCommands) // any way to start will do
 }
 
 // chooseDue returns the processes that should yield to a job now. They do if that
@@ -167,18 +168,20 @@ func (y *Yield) outlookOf(id model.JobID, s *Search) outlook {
 	best := cannotStart
 	if job, ok := findContender(s.v, id); ok && job.BackoffUntil <= s.v.Tick() {
 		for _, profile := range y.waitingProfiles(job) {
-			best = max(best, outlookOfClaim(s.For(job, profile)))
+			best = max(best, s.outlookOfClaim(s.For(job, profile)))
 		}
 	}
 	return best
 }
 
 // outlookOfClaim classifies the result of Search.For.
-func outlookOfClaim(victims []*model.Executor, found bool) outlook {
+func (s *Search) outlookOfClaim(victims []*model.Executor, found bool) outlook {
 	isLiveDriver := func(victim *model.Executor) bool { return model.IsDriver(victim.Job) && victim.State.Live() }
 	switch {
 	case !found:
 		return cannotStart
+	case slices.ContainsFunc(victims, s.trial.FailsCommand):
+		return startsByFailingCommands
 	case slices.ContainsFunc(victims, isLiveDriver):
 		return startsByPreemptingDrivers
 	case len(victims) > 0:

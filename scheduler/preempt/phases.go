@@ -32,6 +32,7 @@ type phases struct {
 func (p *Planner) runPhases(
 	s *Search, due map[model.Tenant][]*wait, mayOverbook []*wait,
 ) (wave []model.Claim, finished bool) {
+	s.waits = p.waits
 	ph := &phases{planner: p, search: s, due: due, mayOverbook: mayOverbook}
 	for _, phase := range []func(){
 		ph.reviewReservations,

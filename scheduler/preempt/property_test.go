@@ -181,6 +181,10 @@ func (s *cluster) checkClaim(c model.Claim, before *fsm.View) {
 		if victim == claimant && !borrowed && !ownSpark || !isApp && from.Priority == to.Priority || isApp && !whole && model.GangNeeds(a) > 0 {
 			s.t.Fatalf("%+v: %s is its own work, a driver or part of a gang", c, ref)
 		}
+		waitedMs := s.tick - waiter.SubmittedTick
+		if a.Spec.CommandsRunOnce() && from.Priority == to.Priority && waitedMs < set.TaskGraceMs() {
+			s.t.Fatalf("%+v fails %s after a wait of only %d ms", c, ref, waitedMs)
+		}
 		if from.Priority != to.Priority || borrowed {
 			continue
 		}

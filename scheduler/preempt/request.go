@@ -23,6 +23,8 @@ type request struct {
 	patient, isNew bool
 	// pauseFilter is set only in the searches of start.go.
 	pauseFilter pauseFilter
+	// failsCommands is set if the victims may include commands that do not run again; see find.
+	failsCommands bool
 
 	// earlier is the part of a gang's claim that is already chosen.
 	earlier earlierMembers
@@ -37,7 +39,13 @@ type request struct {
 
 // requestOf returns the request for one profile of a job, regardless of the limits on drivers.
 func (s *Search) requestOf(job *model.Job, profile int) request {
-	return request{Demand: fairshare.DemandOf(job, profile, s.settings), barred: s.v.Excluded(job)}
+	req := request{Demand: fairshare.DemandOf(job, profile, s.settings), barred: s.v.Excluded(job)}
+	if s.trial.HasCommands() {
+		until := s.AwaitsCommandsUntil(job)
+		req.WaitedForCommands = s.v.Tick() >= until
+		s.wakeAtTick(until)
+	}
+	return req
 }
 
 // claimableRequest is requestOf with the limits on drivers. It returns the zero request if max_drivers,

@@ -20,6 +20,8 @@ type Search struct {
 	largestSparkJob map[model.Tenant]int
 	closed          Closures      // set by Review
 	sparkApps       []model.JobID // the active ones
+	// waits are those of the planner, or nil in a search that only answers a question.
+	waits map[model.JobID]*wait
 
 	// stage and toPause keep their zero values, except in a lookahead.
 	stage   stage
@@ -86,8 +88,8 @@ func NewSearch(v View, opt Options) *Search {
 	return s
 }
 
-// For returns the victims of the next claim for a profile of a job, regardless of how long
-// it has waited. It does not add the claim to the wave. ok is false if no claim is allowed.
+// For returns the victims of the next claim for a profile of a job, even if it has not waited for preempt_after yet.
+// It does not add the claim to the wave. ok is false if no claim is allowed.
 func (s *Search) For(job *model.Job, profile int) (victims []*model.Executor, ok bool) {
 	req := s.claimableRequest(job, profile)
 	found, ok := s.find(&req)
@@ -125,9 +127,9 @@ func (d draft) withVictim(victim *model.Executor) draft {
 	return d
 }
 
-// find returns the next claim for a request, without adding it to the wave. It stalls a stream only for a claimant
-// that has yet to start and has no other victim, because that claimant would never run.
-func (s *Search) find(req *request) (draft, bool) {
+// findSparingStreams is findOnce, but stalls a stream for a claimant that has yet to start and has no other victim,
+// because that claimant would never run.
+func (s *Search) findSparingStreams(req *request) (draft, bool) {
 	found, ok := s.findOnce(req)
 	if ok || !req.IsStart || !s.trial.HasStreams() {
 		return found, ok
@@ -174,12 +176,18 @@ func (s *Search) smallestClaim(req *request, prog *progress) (draft, bool) {
 	if !s.fitsEmptyCluster(req) {
 		return draft{}, false
 	}
+	var sparing *progress
+	if req.failsCommands && req.GangSize > 1 {
+		sparing = newProgress()
+	}
 	return s.buildClaim(req, func(_ int, part draft) (draft, bool) {
-		if len(part.holds) == 0 {
-			return s.cheapestHold(req, prog)
+		switch {
+		case len(part.holds) > 0:
+			return s.addHold(req, part, part.holds[0].Worker, part.holds[0].Cores)
+		case sparing != nil:
+			return s.cheapestHoldSparingCommands(req, sparing, prog)
 		}
-		first := part.holds[0]
-		return s.addHold(req, part, first.Worker, first.Cores)
+		return s.cheapestHold(req, prog)
 	})
 }
 

@@ -35,6 +35,7 @@ func (s *Search) addHold(req *request, d draft, id model.WorkerID, cores int) (d
 	failedBefore := req.limitSearchFailedAtCores == cores
 	if effect.Problem == fairshare.OverLimit && !failedBefore {
 		inQueue := s.possibleVictimsInQueue(req, d)
+		s.commandsLast(inQueue)
 		d, effect = s.addVictims(req, d, effect, inQueue)
 		if effect.Problem != fairshare.NoProblem {
 			req.limitSearchFailedAtCores = cores
@@ -60,6 +61,9 @@ func (s *Search) suitableWorker(req *request, id model.WorkerID, cores int) (*mo
 // victim of another claim in this wave or of an earlier member of the same gang.
 func (s *Search) canBeVictim(req *request, process *model.Executor) bool {
 	if req.spares != nil && req.spares(process) {
+		return false
+	}
+	if !req.failsCommands && s.trial.FailsCommand(process) {
 		return false
 	}
 	if s.awaitsTasksOf(req, process) || !s.passesPauseFilter(req, process) {
@@ -225,12 +229,15 @@ const (
 	oneExecutor
 	wholeGang
 	wholeJob // it is a driver
+	failedCommand
 )
 
 func (s *Search) lossOf(victim *model.Executor) loss {
 	switch {
 	case !victim.State.Live():
 		return noLoss
+	case s.trial.FailsCommand(victim):
+		return failedCommand
 	case model.IsDriver(victim.Job):
 		return wholeJob
 	case model.BreaksGang(s.trial.Job(victim.Job), victim.Profile, 1), s.trial.Job(victim.Job).InBarrier:
