@@ -99,7 +99,9 @@ func (s *ClusterService) prepareSpec(
 		spec.Spark.PeerHost = call.From
 	}
 	spec.RequireCapabilities()
-	fitFeatureLevel(s.View(), spec)
+	if err := defaultRetries(s.Leader, s.View, spec); err != nil {
+		return "", err
+	}
 	sizing, err = sizeExecutors(s.View(), spec, cmp.Or(call.Principal, spec.User))
 	if err != nil {
 		return "", err
@@ -110,12 +112,25 @@ func (s *ClusterService) prepareSpec(
 	return sizing, checkUploads(ctx, s.Uploads, spec.AllArtifacts())
 }
 
-// fitFeatureLevel keeps a driver with --retries 0 from being refused before an upgrade is finalized. Without
-// supervision it runs at most once in any case, and Spark jobs from YARN often have spark.yarn.maxAppAttempts=1.
-func fitFeatureLevel(v *fsm.View, spec *model.JobSpec) {
-	if v.FeatureLevel() < fsm.FeatureLevel2 && spec.IsDriver() && !spec.Supervise {
+// defaultRetries sets AtMostOnce in a new submission as far as the feature level allows. Reruns and the runs of a
+// schedule do not come here, so a stored submission keeps its meaning.
+//
+// A single command without retries runs at most once, because it may not be safe to repeat. Below level 2, a driver
+// with --retries 0 loses the field, and so is not refused. Without supervision it runs at most once in any case, and
+// Spark jobs from YARN often have spark.yarn.maxAppAttempts=1.
+func defaultRetries(leader Leader, view func() *fsm.View, spec *model.JobSpec) error {
+	caughtUp := leader.Leading()
+	switch {
+	case view().FeatureLevel() >= fsm.FeatureLevel2:
+		if spec.IsSingleCommand() && spec.Retries == 0 {
+			spec.AtMostOnce = true
+		}
+	case !caughtUp: // a new leader may not have applied the entry that raises the level yet
+		return leader.NotLeader()
+	case spec.IsDriver() && !spec.Supervise:
 		spec.AtMostOnce = false
 	}
+	return nil
 }
 
 // FinishApp terminates an application at its driver's request.

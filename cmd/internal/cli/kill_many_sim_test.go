@@ -154,7 +154,7 @@ func TestSimKill_NamesTheJobsThatHadEnded(t *testing.T) {
 	})
 }
 
-func TestSimRetries_LostCommandRunsAgainUnlessRetriesIsZero(t *testing.T) {
+func TestSimRetries_LostCommandRunsAgainOnlyWithRetries(t *testing.T) {
 	runJobs(t, func(t *testing.T, s *simCLI) {
 		s.s.Env = append(s.s.Env, "HEARTH_MASTERS="+s.addr)
 		loseWorker := func(line string, code int, texts ...string) {
@@ -177,8 +177,9 @@ func TestSimRetries_LostCommandRunsAgainUnlessRetriesIsZero(t *testing.T) {
 		}
 		s.want("job show once --submission", 0, "retries")
 		loseWorker("rerun --wait once", model.ExitDriverLost, "--retries 0")
+		loseWorker("submit --follow --private-dir -- forever", model.ExitDriverLost, "with --retries 1, it would start again")
 
-		loseWorker("submit --follow --private-dir --name again -- forever", 0, "running the command again from its start")
+		loseWorker("submit --follow --private-dir --name again --retries 1 -- forever", 0, "running the command again from its start")
 		s.want("job show again", 0, "a command ran again 1 time")
 		s.want("job show again -o json", 0, `"restarts": 1`)
 	})

@@ -47,8 +47,8 @@ type SubmitRequest struct {
 	// allows, or 1.
 	Executors *int32 `protobuf:"varint,6,opt,name=executors,proto3,oneof" json:"executors,omitempty"`
 	// Run again up to this many times after a failure. A batch job counts for each index, and the default
-	// is 3 for an array and otherwise 0. A service has no limit by default. An explicit 0 means at most
-	// once: the job also fails if its process is lost, drained or preempted.
+	// is 3 for an array and otherwise 0. A service has no limit by default. With 0, the job runs at most
+	// once: it also fails if its process is lost, drained or preempted.
 	Retries *int32 `protobuf:"varint,7,opt,name=retries,proto3,oneof" json:"retries,omitempty"`
 	// Cores per executor. Default: 1.
 	Cores *int32 `protobuf:"varint,8,opt,name=cores,proto3,oneof" json:"cores,omitempty"`

@@ -222,7 +222,7 @@ func awaitWorkerStatus(t *testing.T, c *e2e.Cluster, what string, ok func(e2e.Wo
 // must not repeat the launch; see state.Journal.
 func TestPowerLoss_WorkerRepeatsNoLaunch(t *testing.T) {
 	c := e2e.NewClusterOnDisks(t, e2e.Size{Masters: 1, Workers: 1})
-	service := submitScript(t, c, "exec sleep 600")
+	service := c.Run(t, "submit", "--detach", "--private-dir", "--retries", "1", "--", "sleep", "600").WantCode(t, 0).App(t)
 	before := e2e.RunningExecutors(c.AwaitRunning(t, service, 1))[0]
 
 	// The driver stops the worker, which may not have synced the launch yet. The result must be the same either way.

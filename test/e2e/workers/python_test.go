@@ -184,7 +184,7 @@ func TestPython_SlowBuildAndKilledWorker(t *testing.T) {
 	testtier.Long(t)
 	c := newPythonCluster(t, 1)
 	hold := c.write(t, "hold pip install", "")
-	app := c.submit(t, "submit", "lib", "python -m lib | grep 2.0").WantCode(t, 0).App(t)
+	app := c.submit(t, "submit --retries 1", "lib", "python -m lib | grep 2.0").WantCode(t, 0).App(t)
 	c.awaitLines(t, "pip install", 1)
 	e2e.Steady(t, (model.LaunchingMs+10_000)*time.Millisecond, "the launch outlasts its deadline", func() string {
 		if e := c.Describe(t, app).Executors[0]; e.State != model.ExecutorLaunching {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -102,10 +103,12 @@ func TestSubmit_JobThatKillsItsAncestors(t *testing.T) {
 	}
 
 	const killSupervisor = `read -r _ _ _ supervisor _ </proc/$PPID/stat; kill -9 $supervisor; sleep 60`
-	r = c.Run(t, "submit", "--wait", "--", "sh", "-c", killSupervisor).WantCode(t, 1)
+	r = c.Run(t, "submit", "--wait", "--retries", "1", "--", "sh", "-c", killSupervisor).WantCode(t, 1)
 	if !strings.Contains(r.Stdout+r.Stderr, "the worker's supervisor crashed or was killed") {
 		t.Errorf("the output does not name the cause: %s%s", r.Stdout, r.Stderr)
 	}
+	c.Run(t, "submit", "--wait", "--", "sh", "-c", killSupervisor).WantCode(t, model.ExitDriverLost).
+		WantStderr(t, "the worker's supervisor crashed or was killed", "with --retries 1, it would start again")
 	c.Run(t, "submit", "--wait", "--", "true").WantCode(t, 0) // the worker has survived
 }
 

@@ -59,7 +59,7 @@ func (f *WorkFlags) Bind(cmd *cobra.Command, retriesDefault string) {
 	f.Recurring.bind(cmd)
 	fs.BoolVar(&f.supervise, "supervise", false,
 		"the job runs for ever: restart its driver whenever it fails, or its worker is lost or drained")
-	fs.IntVar(&f.retries, "retries", 0, "how many times to run a failed job again; an explicit 0 also rules out "+
+	fs.IntVar(&f.retries, "retries", 0, "how many times to run a failed job again; 0 also rules out "+
 		"a restart after a lost worker, a drain or a preemption (default: "+retriesDefault+")")
 	cmdutil.DurationVar(fs, &f.retryDelay, "retry-delay", 0,
 		"time between a failure and the next try (default with --schedule: 30s, doubling up to 5m)")

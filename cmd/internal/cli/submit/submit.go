@@ -56,11 +56,13 @@ is waiting. With --wait it behaves like "hearth wait", and --follow also prints
 the output. The job stays active if --timeout expires, or if submit is interrupted
 without --kill-on-interrupt.
 
+A single command runs at most once: it fails if it is preempted or loses its
+worker. With --retries 1 or more, it starts again instead, without using a retry.
+
 With --completions N, the job is an array: the command runs once for each
 HEARTH_JOB_INDEX from 0 to N-1, and the job succeeds if all of them do. A failed
-index is retried, on another worker if possible, and does not stop the others. A
-command that is preempted or loses its worker runs again without using a retry.
-With an explicit --retries 0, every command runs at most once, and fails instead.
+index is retried, on another worker if possible, and does not stop the others.
+With --retries 0, each index runs at most once.
 
 With --executors N --min-executors N, the job is a gang: its members start, fail
 and restart together, and a restart after a failure uses one retry. They find
@@ -125,7 +127,7 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 
 func (f *submitFlags) bind(cmd *cobra.Command) {
 	f.WorkFlags.Bind(cmd, fmt.Sprintf(
-		"%d for each index of an array, no limit with --service or --supervise, otherwise none after a failure",
+		"%d for each index of an array, no limit with --service or --supervise, otherwise 0",
 		jobspec.DefaultArrayRetries))
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
