@@ -40,7 +40,7 @@ An invalid scenario is reported with its step number and exit code 2.
 With --workers, FILE is a trace: the JSON of "hearth job list --all --limit 0" or
 a log in the Standard Workload Format (SWF), optionally gzipped. Its terminated
 jobs are replayed in virtual time, to report waits, utilization and the work lost
-to preemption.
+to preemption. A preempted job starts again, as if it had --retries.
 
 Settings start from the defaults, not from those of a cluster. --set takes the
 names of "hearth settings set", and queue.NAME.OPTION for queues.`,
