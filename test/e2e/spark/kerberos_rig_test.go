@@ -43,10 +43,11 @@ addprinc -randkey +requires_preauth etl
 addprinc -randkey +requires_preauth report
 addprinc -randkey hdfs/hadoop.example.org
 addprinc -randkey hive/hadoop.example.org
+addprinc -randkey kafka/kafka.example.org
 ktadd -k etl.keytab etl
 ktadd -k stale.keytab report
 ktadd -k report.keytab report
-ktadd -k services.keytab hdfs/hadoop.example.org hive/hadoop.example.org
+ktadd -k services.keytab hdfs/hadoop.example.org hive/hadoop.example.org kafka/kafka.example.org
 END
 `
 
@@ -86,18 +87,29 @@ func kerberizedSites() map[string]string {
 	}
 }
 
-// newKerberosGuide returns an installed cluster whose client host also runs a KDC, HDFS and a metastore. Ann has
-// etl.keytab, and the returned Bob has report.keytab and stale.keytab.
-func newKerberosGuide(t *testing.T, s e2e.SparkInstall) (ann, bob *guide) {
+// newRealmGuide returns an installed cluster whose client host also runs a KDC. Ann has etl.keytab.
+func newRealmGuide(t *testing.T, sparkVersion string) *guide {
 	t.Helper()
 	if _, err := os.Stat("/usr/sbin/krb5kdc"); err != nil {
 		t.Skip("needs krb5-kdc, which `make -C test/e2e spark` installs on Debian")
 	}
-	g := newInstalledGuide(t, "docs/users/kerberos.md", s.Version)
+	g := newInstalledGuide(t, "docs/users/kerberos.md", sparkVersion)
+	for _, h := range append(g.others(nil), g.client) {
+		h.shell(t, "root", "rm -f /etc/krb5.conf")
+		h.write(t, "/etc/krb5.conf", fmt.Sprintf(krb5Conf, 88))
+	}
+	g.client.shell(t, "root", createRealm+"install -m 600 -o ann etl.keytab ~ann")
+	g.serve(t, 88, "KRB5_KDC_PROFILE=/home/root/kdc.conf exec /usr/sbin/krb5kdc -n")
+	return g
+}
+
+// newKerberosGuide is newRealmGuide with HDFS and a metastore. The returned Bob has report.keytab and stale.keytab.
+func newKerberosGuide(t *testing.T, s e2e.SparkInstall) (ann, bob *guide) {
+	t.Helper()
+	g := newRealmGuide(t, s.Version)
 	storage := e2e.RepoPath("docs/users/storage.md")
 	for _, h := range append(g.others(nil), g.client) {
-		h.shell(t, "root", "mkdir -p /etc/hadoop/conf; rm -f /etc/krb5.conf")
-		h.write(t, "/etc/krb5.conf", fmt.Sprintf(krb5Conf, 88))
+		h.shell(t, "root", "mkdir -p /etc/hadoop/conf")
 		for name, text := range kerberizedSites() {
 			h.write(t, "/etc/hadoop/conf/"+name, text)
 		}
@@ -105,14 +117,12 @@ func newKerberosGuide(t *testing.T, s e2e.SparkInstall) (ann, bob *guide) {
 			e2e.NewGuide(storage).Run(t, h.as("root"), "", e2e.DocBlocks(t, storage, "## Configure the workers", "sh")[0])
 		}
 	}
-	g.client.shell(t, "root", createRealm)
-	g.serve(t, 88, "KRB5_KDC_PROFILE=/home/root/kdc.conf exec /usr/sbin/krb5kdc -n")
 	g.startKerberizedHadoop(t)
 	g.awaitHealthy(t)
 	g.operate(t, "settings", "set", "spark.sql.catalogImplementation=hive", "spark.security.credentials.renewalRatio=0.5")
 	g.client.shell(t, rigOperator, "hearth user add bob")
 	g.client.shell(t, "root", `useradd -m -U bob; cd /home/root
-		install -m 600 -o ann etl.keytab ~ann; install -m 600 -o bob report.keytab stale.keytab ~admin/bob.login ~bob`)
+		install -m 600 -o bob report.keytab stale.keytab ~admin/bob.login ~bob`)
 	g.client.shell(t, "bob", "hearth login bob.login")
 	other := *g
 	other.user = "bob"

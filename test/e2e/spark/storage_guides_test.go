@@ -101,11 +101,11 @@ offsets.topic.num.partitions=1
 `
 
 // startKafka starts a broker. Maven has no copy of Kafka's scripts, so the user gets functions that run their classes.
-func (g *guide) startKafka(t *testing.T) {
+func (g *guide) startKafka(t *testing.T, properties string) {
 	t.Helper()
 	e2e.RunTool(t, "", "cp", "-r", e2e.RunInstaller(t, "tools/install-kafka.sh"), g.shared+"/kafka")
 	java := "java -cp '" + g.shared + "/kafka/*'"
-	g.client.write(t, "/etc/kafka.properties", kafkaProperties)
+	g.client.write(t, "/etc/kafka.properties", properties)
 	g.serve(t, 9092, fmt.Sprintf(`%s kafka.tools.StorageTool format --cluster-id test --config /etc/kafka.properties
 		%[1]s kafka.Kafka /etc/kafka.properties`, java))
 	g.profile += fmt.Sprintf(`kafka-console-producer.sh() { %s org.apache.kafka.tools.ConsoleProducer "$@"; }
@@ -116,7 +116,7 @@ kafka-console-consumer.sh() { %[1]s org.apache.kafka.tools.consumer.ConsoleConsu
 func TestSparkTools_Kafka(t *testing.T) {
 	g := newInstalledGuide(t, "docs/users/streaming.md", "4.1.4")
 	g.mirrorMaven(t)
-	g.startKafka(t)
+	g.startKafka(t, kafkaProperties)
 	g.run(t, g.block(t, "Send some test messages", "sh")).Succeed(t)
 	g.client.write(t, "/home/ann/count_clicks.py", g.block(t, "Count the messages", "python"))
 	g.run(t, g.block(t, "Count the messages", "sh")).Succeed(t)
