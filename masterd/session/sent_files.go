@@ -12,7 +12,6 @@ import (
 
 // addSentFiles gives Spark executors those of their cluster-mode driver's files that a JVM needs before it can ask
 // the driver for them, as YARN does. These are the entries of --files, and the jars that the executors' options name.
-// Executors also get all keytabs, because those of a project are not in its archive.
 func addSentFiles(executor *wire.LaunchSpec, driver *model.JobSpec) {
 	if sparkconf.HasStockVar(executor.Command.Env) {
 		return
@@ -20,7 +19,7 @@ func addSentFiles(executor *wire.LaunchSpec, driver *model.JobSpec) {
 	sent := sparkconf.SentFiles(&driver.ProcessSpec)
 	isNotNeeded := func(name string) bool { return !slices.Contains(sent, name) && !opensJar(executor, name) }
 	executor.Files = slices.DeleteFunc(slices.Clone(driver.Files),
-		func(f model.File) bool { return isNotNeeded(f.Name) && !f.IsKeytab() })
+		func(f model.File) bool { return isNotNeeded(f.Name) })
 	executor.Artifacts = slices.DeleteFunc(slices.Clone(driver.Artifacts),
 		func(a model.Artifact) bool { return isNotNeeded(a.Name) })
 	if len(sent) > 0 {

@@ -27,6 +27,11 @@ func ExtractProject(ctx context.Context, lr *wire.LaunchRequest, req *supervisor
 	if err := projectzip.Extract(ctx, dir); err != nil {
 		return fmt.Errorf("extract the project: %w", err)
 	}
+	if lr.Spec.UsesSpark() {
+		if err := returnKeytabs(dir, &lr.Spec.ProcessSpec); err != nil {
+			return fmt.Errorf("add the keytabs to the project: %w", err)
+		}
+	}
 	support, env := filepath.Join(dir, projectzip.SupportDir), launch.ParseEnv(req.Env)
 	env["PYTHONPATH"] = strings.TrimSuffix(support+":"+env["PYTHONPATH"], ":")
 	env["PATH"] = filepath.Join(support, "bin") + ":" + cmp.Or(env["PATH"], "/usr/bin:/bin")
