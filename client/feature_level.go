@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -30,6 +31,22 @@ func (c *Client) checkFeatureLevel(ctx context.Context, spec *model.JobSpec) err
 	return model.RejectFeatureLevel.Err(fmt.Sprintf(
 		"--retries 0 needs feature level %d, but the cluster is at level %d; "+
 			"upgrade all masters, then run `hearth operator upgrade finalize`", atMostOnceLevel, status.FeatureLevel))
+}
+
+// encryptionLevel is the feature level from which the leader encrypts known keys, or else warns of them.
+const encryptionLevel = 4
+
+// withClearKeysWarning adds to the leader's warning about a submission the one that an older leader does not give.
+// It sends no request unless spec has known keys.
+func (c *Client) withClearKeysWarning(ctx context.Context, ofLeader string, spec *model.ProcessSpec) string {
+	warning := spec.ClearKeysWarning()
+	if strings.Contains(ofLeader, warning) {
+		return ofLeader
+	}
+	if status, err := c.Status(ctx); err != nil || status.FeatureLevel >= encryptionLevel {
+		return ofLeader // the submission has succeeded, so an error here must not hide that
+	}
+	return strings.TrimPrefix(ofLeader+"; "+warning, "; ")
 }
 
 // statusWithLeader reads the status after a call that succeeds only once a leader has taken over.

@@ -59,6 +59,7 @@ func (c *Client) SubmitJobWithID(
 	}
 	c.sawIndex(out.Index)
 	c.leader.Hint(out.LeaderAddr)
+	out.Warning = c.withClearKeysWarning(ctx, out.Warning, &spec.ProcessSpec)
 	return out, nil
 }
 

@@ -22,6 +22,9 @@ func (c *Client) SetSchedule(ctx context.Context, req api.SetScheduleRequest) (a
 			return m.SetSchedule(ctx, info, req)
 		})
 	c.sawIndex(out.Index)
+	if err == nil {
+		out.Warning = c.withClearKeysWarning(ctx, out.Warning, &req.Submission.ProcessSpec)
+	}
 	return out, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -19,6 +20,9 @@ func (c *Client) StartConnectServer(
 			return err
 		})
 	c.sawIndex(out.Index)
+	if err == nil {
+		out.Warning = c.withClearKeysWarning(ctx, out.Warning, &model.ProcessSpec{SparkProperties: req.Properties})
+	}
 	return out, err
 }
 

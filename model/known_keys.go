@@ -89,8 +89,9 @@ func (s *ProcessSpec) ClearKeysWarning() string {
 	}
 	for _, f := range s.Files {
 		if IsKeytab(f.Data) {
-			warnings = append(warnings, "the keytab "+PrintableName(f.Name)+" is stored unencrypted, because the "+
-				"masters lack a key for secrets or their upgrade is not finalized; ask an operator")
+			warnings = append(warnings, "the keytab "+PrintableName(f.Name)+" is stored unencrypted, because at "+
+				"its submission the masters had no key for secrets or their upgrade was not finalized; "+
+				"submit it again once an operator has seen to that")
 		}
 	}
 	return strings.Join(warnings, "; ")

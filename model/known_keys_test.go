@@ -55,3 +55,12 @@ func TestDecrypted_RestoresEachPlaceInACopy(t *testing.T) {
 		t.Errorf("got %s, want masked values", shown)
 	}
 }
+
+func TestSecretHint_DoesNotTakeAKnownKeyForAPath(t *testing.T) {
+	spec := ProcessSpec{SparkProperties: map[string]string{"spark.hadoop.fs.s3a.secret.key": "/Ab3", "spark.db.password": "/etc/pw"}}
+	for _, got := range []string{spec.ClearKeysWarning(), SecretHint(nil, spec.SparkProperties)} {
+		if want := "spark.hadoop.fs.s3a.secret.key may hold"; !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want it to start with %q", got, want)
+		}
+	}
+}

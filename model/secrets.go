@@ -190,7 +190,8 @@ func SecretHint(env []string, properties map[string]string) string {
 
 func mayHoldPassword(name, value string) bool {
 	entry := name + "=" + value
-	refersToOne := strings.HasPrefix(value, "/") || strings.Contains(value, "${env:")
+	isPath := strings.HasPrefix(value, "/") && !IsKnownKey(name, value) // a key in base64 may start with a slash
+	refersToOne := isPath || strings.Contains(value, "${env:")
 	return redactArgument(entry) != entry && !refersToOne && !IsEncrypted(value)
 }
 
