@@ -18,8 +18,11 @@ func addSentFiles(executor *wire.LaunchSpec, driver *model.JobSpec) {
 	}
 	sent := sparkconf.SentFiles(&driver.ProcessSpec)
 	isNotNeeded := func(name string) bool { return !slices.Contains(sent, name) && !opensJar(executor, name) }
-	executor.Files = slices.DeleteFunc(slices.Clone(driver.Files),
-		func(f model.File) bool { return isNotNeeded(f.Name) })
+	executor.Files = slices.DeleteFunc(slices.Clone(driver.Files), func(f model.File) bool {
+		// The JVM may need a project's keytab. One in a directory would hide that directory of the project from UDFs.
+		isTopKeytab := f.IsKeytab() && path.Dir(f.Name) == "."
+		return isNotNeeded(f.Name) && !isTopKeytab
+	})
 	executor.Artifacts = slices.DeleteFunc(slices.Clone(driver.Artifacts),
 		func(a model.Artifact) bool { return isNotNeeded(a.Name) })
 	if len(sent) > 0 {

@@ -21,6 +21,7 @@ listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.modul
 const describesKeys = `
 import os
 def describe(_):
+    assert open('conf/etl.keytab', 'rb').read() == open('etl.keytab', 'rb').read()
     return f"{os.environ['AWS_SECRET_ACCESS_KEY'][::-1]} {open('conf/app.yml').read()}"
 print("driver", describe(0), spark._jsc.hadoopConfiguration().get("fs.azure.account.key")[::-1])
 print("executor", *spark.sparkContext.range(1, numSlices=1).map(describe).collect())
@@ -35,10 +36,10 @@ func TestSparkTools_KerberosKafka(t *testing.T) {
 	g.client.write(t, "/home/ann/topic.py", g.block(t, section, "python"))
 	g.wantShownOutput(t, section)
 
-	g.client.shell(t, ann, "mkdir -p shop/conf; cp etl.keytab shop/conf; printf beside >shop/conf/app.yml")
-	g.client.write(t, "/home/ann/shop/topic.py", strings.Replace(g.block(t, section, "python"), "etl.keytab", "conf/etl.keytab", 1)+describesKeys)
-	inProject := strings.Replace(g.block(t, section, "sh"), "--files etl.keytab", "--name keys --project . --include conf/etl.keytab "+
-		"-e AWS_SECRET_ACCESS_KEY=planted-aws -c spark.hadoop.fs.azure.account.key=planted-azure", 1)
+	g.client.shell(t, ann, "mkdir -p shop/conf; cp etl.keytab shop; cp etl.keytab shop/conf; printf beside >shop/conf/app.yml")
+	g.client.write(t, "/home/ann/shop/topic.py", g.block(t, section, "python")+describesKeys)
+	inProject := strings.Replace(g.block(t, section, "sh"), "--files etl.keytab", "--name keys --project . --include etl.keytab "+
+		"--include conf/etl.keytab -e AWS_SECRET_ACCESS_KEY=planted-aws -c spark.hadoop.fs.azure.account.key=planted-azure", 1)
 	wantMatches(t, g.run(t, "cd shop\n"+inProject).Succeed(t), "6 messages", "driver swa-detnalp beside eruza-detnalp", "executor swa-detnalp beside")
 	const list = "for job in topic.py keys; do hearth job download --dry-run $job || true; done"
 	if out := g.client.shell(t, ann, list); !strings.Contains(out, "result.txt") || strings.Contains(out, "keytab") {
