@@ -32,6 +32,9 @@ func minLevel(c *replogv1.Command) uint32 {
 	if raise := c.GetRaiseFeatureLevel(); raise != nil {
 		return max(raise.GetLevel(), 1) - 1 // no level is skipped
 	}
+	if c.GetCheckpoint() != nil {
+		return FeatureLevel4
+	}
 	if needsLevel3(c) {
 		return FeatureLevel3
 	}

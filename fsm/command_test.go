@@ -132,6 +132,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 	}
 	want := map[string]int{
 		"init_cluster": 20, "register_master": 21, "remove_master": 22, "set_settings": 23, "raise_feature_level": 24,
+		"checkpoint":      25,
 		"register_worker": 30, "leave_worker": 31, "mark_worker": 32, "exclude_worker": 33,
 		"submit_job": 40, "finish_app": 41, "kill_job": 42, "set_targets": 43, "note_app": 44,
 		"create_token": 45, "revoke_token": 46, "record_audit": 47, "remove_user": 48,
@@ -240,6 +241,7 @@ func samples() map[string]*replogv1.Command {
 	out["check_named_job"] = checkNamedJob("copies", 1, 2)
 	out["check_named_job"].GetCheckNamedJob().Blocked = "no worker is large enough"
 	out["raise_feature_level"] = raiseLevel(2)
+	out["checkpoint"] = checkpoint(3)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)
 	scheduleSamples(out)

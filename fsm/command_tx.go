@@ -171,6 +171,11 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	if c.GetKind() == nil {
 		return Result{Text: "skipped unknown ignorable command", Index: t.index}
 	}
+	if c.GetCheckpoint() != nil { // it must not even expire records, or each checkpoint could need another
+		res := checkLevel(c, t.meta.featureLevel)
+		res.Index = t.index
+		return res
+	}
 	if res, done := t.deduplicate(c); done {
 		return res
 	}

@@ -25,6 +25,10 @@ var ErrVersion = errors.New("written by a version of Hearth that this one cannot
 // goroutine at a time (Raft's apply thread); View and Snapshot are safe from
 // anywhere and never block.
 type FSM struct {
+	// Reject lets tests simulate a version with a changed rule, which rejects the commands that it selects.
+	// Set it before the first call to Apply.
+	Reject func(*replogv1.Command) bool
+
 	cur   atomic.Pointer[state]
 	batch uint64 // copy-on-write generation; used only by the apply goroutine
 	// check makes Apply check every invariant after each entry. It costs time in proportion to the whole
@@ -47,6 +51,8 @@ type Outcome struct {
 	Terminations []Termination
 	// Audit lists the new audit lines, in order.
 	Audit []model.AuditLine
+	// Checkpoints lists the entry's accepted checkpoints. The caller compares them with its earlier hashes.
+	Checkpoints []*replogv1.Checkpoint
 }
 
 // Result is the result of one command. Only the fields relevant to the command are set.
@@ -121,7 +127,14 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 	t.expect(len(cmds))
 	out := Outcome{Results: make([]Result, len(cmds))}
 	for i, c := range cmds {
+		if f.Reject != nil && f.Reject(c) {
+			out.Results[i] = reject(model.RejectInvalid, "rejected by a simulated rule")
+			continue
+		}
 		out.Results[i] = t.apply(c)
+		if c.GetCheckpoint() != nil && out.Results[i].Rejection == model.RejectNone {
+			out.Checkpoints = append(out.Checkpoints, c.GetCheckpoint())
+		}
 	}
 	next := t.commit()
 	if f.check {

@@ -50,7 +50,8 @@ func TestApply_GoldenLogAcceptsEveryCommand(t *testing.T) {
 	var lines []*replogv1.Command // nil between clusters
 	hashes := replayGoldenLog(t, func(c *replogv1.Command) { lines = append(lines, c) }, func(*View) { lines = append(lines, nil) })
 	for i := range kinds().Len() {
-		kind, accepted := kinds().Get(i), false
+		kind := kinds().Get(i)
+		accepted := kind.Name() == "checkpoint" // it never changes the state; see TestCheckpoint_ChangesNothing
 		for n := 1; n < len(lines); n++ {
 			accepted = accepted || lines[n-1] != nil && lines[n].ProtoReflect().Has(kind) && hashes[n] != hashes[n-1]
 		}

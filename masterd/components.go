@@ -40,6 +40,7 @@ type components struct {
 	leader       *leader.Runner
 	monitor      *health.Monitor
 	hashChecker  *health.HashChecker
+	checkpointer *health.Checkpointer
 	firstToken   *acl.FirstToken
 	access       *acl.Policy
 	audit        *acl.AuditWriter
@@ -196,6 +197,9 @@ func (m *Master) wireLeader() {
 			"autopilot":   m.reconciler.RunAutopilot,
 			"first token": m.firstToken.Run,
 			"named jobs":  m.runNamedJobs,
+			"checkpoints": func(ctx context.Context) error {
+				return m.checkpointer.Run(ctx) // wireHealth runs later
+			},
 			"user servers": func(ctx context.Context) error {
 				return m.userServers.Retire(ctx) // wireUserServers runs later
 			},
@@ -237,6 +241,10 @@ func (m *Master) wireHealth() {
 	m.hashChecker = &health.HashChecker{
 		ID: m.ID(), Hashes: m.hash, Node: m.node, View: m.fsm.View, Leader: m.leader,
 		Conn: m.conns.Get, Alarms: alarms, Log: m.log,
+	}
+	m.checkpointer = &health.Checkpointer{
+		ID: m.ID(), Node: m.node, View: m.fsm.View, Applied: m.applied, Sign: m.id.Sign,
+		GRPCAddr: m.directory.GRPCAddr, Conn: m.conns.Get, Alarms: alarms, Log: m.log,
 	}
 }
 
@@ -305,7 +313,7 @@ func (m *Master) wireServices() {
 		Drivers: m.leader,
 		Peer: &endpoint.PeerService{
 			Node: m.node, View: view, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker,
-			Stats: m.stats, Log: m.log,
+			Checkpointer: m.checkpointer, Stats: m.stats, Log: m.log,
 		},
 		Access: &endpoint.AccessService{
 			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access,

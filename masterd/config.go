@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 // FirstTokenFile is the file in the leader's data directory that holds the initial operator token.
@@ -103,6 +104,8 @@ type Deps struct {
 	Hooks leader.Hooks
 	// MaxFeatureLevel, if not 0, lets tests simulate a version below fsm.MaxFeatureLevel.
 	MaxFeatureLevel uint32
+	// Reject lets tests simulate a version with a changed rule. See fsm.FSM.
+	Reject func(*replogv1.Command) bool
 }
 
 func (c Config) withDefaults() Config {

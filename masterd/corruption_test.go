@@ -81,7 +81,7 @@ func TestCorruptDataDir_RepairDependsOnCommand(t *testing.T) {
 		if err := fliptest.Rejected("data directory aside", func(string) error { return err })(path); err != nil {
 			t.Errorf("start: %v", err)
 		}
-		_, err = recovery.DryRun(cfg.DataDir, time.Now())
+		_, err = recovery.DryRun(cfg.DataDir, time.Now(), false)
 		if err := fliptest.Rejected("another surviving master", func(string) error { return err })(path); err != nil {
 			t.Fatalf("recover: %v", err)
 		}

@@ -32,6 +32,10 @@ import (
 	"github.com/hearthd/hearth/web"
 )
 
+// ErrDiverged is returned by New if the Raft log replays to another state than was recorded, and by Run if a
+// checkpoint contradicts this master.
+var ErrDiverged = raftnode.ErrDiverged
+
 // Master is a master daemon. Create it with New, then call Run once.
 type Master struct {
 	// Parts is set by New and only read by tests.
@@ -93,7 +97,7 @@ func New(cfg Config, deps Deps) (*Master, error) {
 		deps:          deps,
 		log:           deps.Logger.Named("master"),
 		began:         time.Now(),
-		fsm:           fsm.New(),
+		fsm:           newFSM(deps),
 		hub:           watch.NewHub(),
 		hash:          health.NewHashLog(),
 		leaderChanged: watch.NewSignal(),
@@ -115,12 +119,23 @@ func New(cfg Config, deps Deps) (*Master, error) {
 	return m, nil
 }
 
-// withRepair adds the repair to an error that reports a corrupt data directory.
+func newFSM(deps Deps) *fsm.FSM {
+	f := fsm.New()
+	f.Reject = deps.Reject
+	return f
+}
+
+// withRepair adds the repair to an error that reports a corrupt data directory or a diverged state.
 func withRepair(err error) error {
 	switch {
 	case errors.Is(err, store.ErrCorrupt):
 		return fmt.Errorf("%w; to repair, move the whole data directory aside and restart this master "+
 			"with the same --join addresses: it will copy the state from the leader", err)
+	case errors.Is(err, raftnode.ErrDiverged):
+		return fmt.Errorf("%w; with this state, jobs could run twice, so give this master the version of Hearth "+
+			"that wrote the log, leave the running masters as they are, and report a bug; if this is that "+
+			"version and the other masters are running, move the data directory aside and restart this master: "+
+			"it will copy the state from the leader", err)
 	case errors.Is(err, membership.ErrInvalidIdentity):
 		return fmt.Errorf("%w; restore the file from a backup, or move the data directory aside "+
 			"and restart the master to join as a new member", err)
@@ -148,6 +163,7 @@ func undo(steps []step) error {
 func (m *Master) steps() []step {
 	return []step{
 		{"load identity", m.openIdentity, func() error { return m.id.Close() }},
+		{"check Raft files", m.checkRaftFiles, nil},
 		{"open listeners", m.openListeners, m.closeListeners},
 		{"open Spark listeners", m.openSparkListeners, m.closeSparkListeners},
 		{"open Spark Connect listener", m.openConnect, m.closeConnect},
@@ -170,6 +186,18 @@ func (m *Master) openIdentity() (err error) {
 	}
 	m.log = m.log.With("node", string(m.id.ID()))
 	return nil
+}
+
+// checkRaftFiles precedes every other step that writes, so that a refused data directory stays as it is.
+func (m *Master) checkRaftFiles() error {
+	log := m.log.Named("raft")
+	if err := raftnode.Upgrade(m.cfg.DataDir, m.id.ExcludeBaseLevel, log); err != nil {
+		return err
+	}
+	if m.id.FeatureLevel() < fsm.FeatureLevel4 { // the log has no checkpoints
+		return nil
+	}
+	return raftnode.VerifyReplay(m.cfg.DataDir, newFSM(m.deps), log)
 }
 
 func (m *Master) openListeners() (err error) {
@@ -214,9 +242,6 @@ func (m *Master) openVoters() error {
 }
 
 func (m *Master) openReplica() (err error) {
-	if err := raftnode.Upgrade(m.cfg.DataDir, m.id.ExcludeBaseLevel, m.log.Named("raft")); err != nil {
-		return err
-	}
 	m.node, err = raftnode.Open(raftnode.Config{
 		ID:                m.id.ID(),
 		DataDir:           m.cfg.DataDir,

@@ -26,6 +26,7 @@ type adapter struct {
 	fail       func(error)
 	snapshots  raft.SnapshotStore
 	observer   Observer
+	hashes     *hashHistory // nil in a quorum recovery
 
 	clock       clock
 	applied     atomic.Uint64
@@ -66,6 +67,9 @@ func (a *adapter) Apply(entry *raft.Log) any {
 		return applied{err: errStateBroken}
 	}
 	outcome, err := a.fsm.Apply(entry.Index, entry.Data)
+	if err == nil && a.hashes != nil {
+		err = a.hashes.add(a.fsm.View(), outcome, a.members.Load())
+	}
 	if err != nil {
 		a.broken = true
 		err = fmt.Errorf("apply entry %d of term %d: %w", entry.Index, entry.Term, err)
@@ -102,6 +106,9 @@ func (a *adapter) Restore(source io.ReadCloser) error {
 		return fmt.Errorf("restore state: %w", err)
 	}
 	view := a.fsm.View()
+	if a.hashes != nil {
+		a.hashes.reset(view)
+	}
 	a.clock.set(view.Tick(), time.Now())
 	a.applied.Store(view.Index())
 	a.onApplied(view.Index(), nil)

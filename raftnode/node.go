@@ -80,6 +80,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	n.transfer = &transferCheck{fail: n.fail}
 	n.state = &adapter{
 		fsm: deps.FSM, snapshots: st, observer: deps.Observer,
+		hashes:    &hashHistory{applied: st.Applied(), log: log},
 		onOutcome: deps.OnOutcome, onSnapshot: n.limitTrailingLogs, fail: n.fail,
 		onApplied: func(index uint64, changes []fsm.Change) {
 			n.requestSnapshotIfDue()
@@ -230,7 +231,16 @@ func (n *Node) LeaderGone(ctx context.Context, q failover.Request) failover.Resp
 // Barrier returns when everything committed before the call is applied here.
 // It fails with [model.ErrNotLeader] on a standby.
 func (n *Node) Barrier(ctx context.Context) error {
-	return n.await(ctx, "raft barrier", func() error { return n.raft.Barrier(0).Error() })
+	return n.await(ctx, "raft barrier", func() error {
+		if err := n.raft.Barrier(0).Error(); err != nil {
+			return err
+		}
+		// Raft completes a barrier even if an entry before it has failed, such as a checkpoint.
+		if err := n.failure(); err != nil {
+			return fmt.Errorf("%w: this master has failed: %w", model.ErrUnavailable, err)
+		}
+		return nil
+	})
 }
 
 // VerifyLeader returns nil if this node was the leader during the call, so that a following read is

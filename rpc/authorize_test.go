@@ -147,6 +147,7 @@ DriverSessions/Session       m   c v s o C  d
 Peer/Promise                 m
 Peer/PeerStats               m
 Peer/ReportHash              m
+Peer/SignHash                m
 Peer/LeaderGone              m
 Peer/Authenticate            m
 Peer/RequireFeatureLevel     m

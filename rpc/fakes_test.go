@@ -166,6 +166,10 @@ func (f *fakeServices) ReportHash(context.Context, wire.HashReport) (wire.HashCo
 	return wire.HashComparison{}, nil
 }
 
+func (f *fakeServices) SignHash(context.Context, uint64) (wire.SignedHash, error) {
+	return wire.SignedHash{}, nil
+}
+
 func (f *fakeServices) Samples(context.Context, string) (wire.SamplesPage, error) {
 	return wire.SamplesPage{}, nil
 }

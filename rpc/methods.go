@@ -185,6 +185,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Peer_Promise_FullMethodName:      {route: localWrite, rule: master},
 		pb.Peer_PeerStats_FullMethodName:    {route: local, rule: master},
 		pb.Peer_ReportHash_FullMethodName:   {route: local, rule: master},
+		pb.Peer_SignHash_FullMethodName:     {route: local, rule: master},
 		pb.Peer_LeaderGone_FullMethodName:   {route: local, rule: master},
 		pb.Peer_Authenticate_FullMethodName: {route: local, rule: master},
 		pb.Peer_Samples_FullMethodName:      {route: local, rule: master},

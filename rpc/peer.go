@@ -17,6 +17,9 @@ type PeerService interface {
 	PeerStats(ctx context.Context) (wire.PeerStatsResponse, error)
 	// ReportHash sends a follower's FSM hash to the leader for comparison.
 	ReportHash(ctx context.Context, req wire.HashReport) (wire.HashComparison, error)
+	// SignHash returns this master's FSM hash at a recent log index, signed for a checkpoint. It blocks
+	// until the master has applied that index.
+	SignHash(ctx context.Context, index uint64) (wire.SignedHash, error)
 	// LeaderGone asks a voter to confirm that the leader is dead or unresponsive. It takes at most
 	// two dials or a quarter of the election timeout.
 	LeaderGone(ctx context.Context, req wire.LeaderGoneRequest) (wire.LeaderGoneResponse, error)
@@ -54,6 +57,11 @@ func (s *peerServer) ReportHash(ctx context.Context, in *pb.HashReport) (*pb.Has
 	}
 	out, err := s.svc.ReportHash(ctx, req)
 	return convert.HashComparisonToProto(out), err
+}
+
+func (s *peerServer) SignHash(ctx context.Context, in *pb.SignHashRequest) (*pb.SignedHash, error) {
+	out, err := s.svc.SignHash(ctx, in.GetIndex())
+	return &pb.SignedHash{Master: string(out.Master), Hash: out.Hash, Signature: out.Signature}, err
 }
 
 func (s *peerServer) LeaderGone(ctx context.Context, in *pb.LeaderGoneRequest) (*pb.LeaderGoneResponse, error) {
@@ -104,6 +112,13 @@ func (c *peerClient) PeerStats(ctx context.Context) (wire.PeerStatsResponse, err
 func (c *peerClient) ReportHash(ctx context.Context, req wire.HashReport) (wire.HashComparison, error) {
 	out, err := callRead(ctx, c.pb.ReportHash, convert.HashReportToProto(req))
 	return convert.HashComparisonFromProto(out), err
+}
+
+func (c *peerClient) SignHash(ctx context.Context, index uint64) (wire.SignedHash, error) {
+	out, err := callRead(ctx, c.pb.SignHash, &pb.SignHashRequest{Index: index})
+	return wire.SignedHash{
+		Master: model.MasterID(out.GetMaster()), Hash: out.GetHash(), Signature: out.GetSignature(),
+	}, err
 }
 
 func (c *peerClient) LeaderGone(ctx context.Context, req wire.LeaderGoneRequest) (wire.LeaderGoneResponse, error) {

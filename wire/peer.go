@@ -84,6 +84,13 @@ type HashComparison struct {
 	Reason  string
 }
 
+// SignedHash is a master's FSM hash at the requested log index, with its signature for a checkpoint.
+type SignedHash struct {
+	Master    model.MasterID
+	Hash      []byte
+	Signature []byte
+}
+
 // RecordAuditRequest carries a standby's audit lines to the leader.
 type RecordAuditRequest struct {
 	Master model.MasterID

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -23,6 +24,7 @@ type PeerService struct {
 	Local        *membership.Local
 	Bootstrapper *membership.Bootstrapper
 	Hashes       *health.HashChecker
+	Checkpointer *health.Checkpointer
 	Stats        *stats.Store
 	Log          hclog.Logger
 }
@@ -45,6 +47,12 @@ func (s *PeerService) PeerStats(context.Context) (wire.PeerStatsResponse, error)
 // ReportHash compares another master's state hash with the majority's.
 func (s *PeerService) ReportHash(_ context.Context, r wire.HashReport) (wire.HashComparison, error) {
 	return s.Hashes.Compare(r)
+}
+
+// SignHash signs this master's state hash at index for the leader's checkpoint.
+func (s *PeerService) SignHash(ctx context.Context, index uint64) (wire.SignedHash, error) {
+	limit.TurnFrom(ctx).End()
+	return s.Checkpointer.SignHash(ctx, index)
 }
 
 // LeaderGone reports whether this master also considers the leader failed.

@@ -60,6 +60,9 @@ func NewHashLog() *HashLog {
 
 // Observe must be called after each applied entry. It never blocks.
 func (h *HashLog) Observe(v *fsm.View) {
+	if v.FeatureLevel() >= fsm.FeatureLevel4 {
+		return
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	index, tick := v.Index(), v.Tick()
@@ -132,7 +135,8 @@ func (h *HashLog) trimLocked() {
 	}
 }
 
-// HashChecker compares state hashes across masters.
+// HashChecker compares state hashes across masters below feature level 4. From that level on, Checkpointer
+// replaces it.
 type HashChecker struct {
 	ID     model.MasterID
 	Hashes *HashLog
@@ -204,14 +208,18 @@ func (h *HashChecker) Compare(r wire.HashReport) (wire.HashComparison, error) {
 	case hashAgrees:
 		h.Alarms.set(api.AlarmStatesDiffer, nil)
 	case hashesSplit:
-		text := fmt.Sprintf("master states differ at index %d and no majority agrees; compare the masters manually",
-			r.Index)
-		h.Alarms.set(api.AlarmStatesDiffer, map[string]string{h.View().Cluster().ID: text})
+		h.Alarms.set(api.AlarmStatesDiffer, statesDiffer(h.View(), r.Index))
 	case hashDiffers:
 		reason := fmt.Sprintf("a majority of %d voters has a different state at index %d", len(voters), r.Index)
 		return wire.HashComparison{Differs: true, Reason: reason}, nil
 	}
 	return wire.HashComparison{}, nil
+}
+
+// statesDiffer returns the text of api.AlarmStatesDiffer by subject.
+func statesDiffer(v *fsm.View, index uint64) map[string]string {
+	text := fmt.Sprintf("master states differ at index %d and no majority agrees; compare the masters manually", index)
+	return map[string]string{v.Cluster().ID: text}
 }
 
 // stopOnDifference returns the fatal divergence error. A leader transfers leadership first.

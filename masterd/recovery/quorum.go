@@ -33,8 +33,10 @@ type Report struct {
 	Copy string `json:"copy"`
 }
 
-// DryRun recovers a temporary copy of dataDir and reports the result. The master must be stopped.
-func DryRun(dataDir string, now time.Time) (_ Report, err error) {
+// DryRun recovers a temporary copy of dataDir and reports the result. The master must be stopped. Unless
+// acceptDiverged is set, it fails if this version replays the log to another state than the one that was recorded.
+// Recover does not check that again.
+func DryRun(dataDir string, now time.Time, acceptDiverged bool) (_ Report, err error) {
 	temp, err := os.MkdirTemp(filepath.Clean(os.TempDir()), "hearth-recover-")
 	if err != nil {
 		return Report{}, err
@@ -43,7 +45,11 @@ func DryRun(dataDir string, now time.Time) (_ Report, err error) {
 	if err := copyState(dataDir, temp); err != nil {
 		return Report{}, err
 	}
-	report, err := recoverInPlace(temp, now)
+	report, err := recoverInPlace(temp, now, !acceptDiverged)
+	if errors.Is(err, raftnode.ErrDiverged) {
+		err = fmt.Errorf("%w; recover with the version of Hearth that wrote the log, or from another master; "+
+			"if neither works, pass --accept-diverged, after which finished jobs may run again", err)
+	}
 	if errors.Is(err, store.ErrCorrupt) || errors.Is(err, membership.ErrInvalidIdentity) {
 		err = fmt.Errorf("%w; recover from another surviving master, "+
 			"or start new masters and run `hearth operator snapshot restore`", err)
@@ -66,7 +72,7 @@ func Recover(dataDir string, now time.Time) (Report, error) {
 		return Report{}, errors.Join(err, os.RemoveAll(kept))
 	}
 	syscall.Sync() // the copy must be durable before the log is deleted
-	report, err := recoverInPlace(dataDir, now)
+	report, err := recoverInPlace(dataDir, now, false)
 	if err != nil {
 		return Report{}, fmt.Errorf("%w; do not start the master before this command has succeeded "+
 			"(the previous files are in %s)", err, kept)
@@ -75,7 +81,7 @@ func Recover(dataDir string, now time.Time) (Report, error) {
 	return report, nil
 }
 
-func recoverInPlace(dataDir string, now time.Time) (_ Report, err error) {
+func recoverInPlace(dataDir string, now time.Time, verify bool) (_ Report, err error) {
 	id, err := membership.OpenIdentity(dataDir)
 	if err != nil {
 		return Report{}, err
@@ -83,6 +89,11 @@ func recoverInPlace(dataDir string, now time.Time) (_ Report, err error) {
 	defer func() { err = errors.Join(err, id.Close()) }()
 	if err := raftnode.Upgrade(dataDir, id.ExcludeBaseLevel, hclog.NewNullLogger()); err != nil {
 		return Report{}, err
+	}
+	if verify {
+		if err := raftnode.VerifyReplay(dataDir, fsm.New(), hclog.NewNullLogger()); err != nil {
+			return Report{}, err
+		}
 	}
 	report := Report{Master: id.ID()}
 	report.Removed, err = raftnode.Recover(dataDir, id.ID(), func(v *fsm.View) (*fsm.Snapshot, error) {

@@ -26,6 +26,7 @@ import (
 const (
 	databaseFile  = "raft.db"
 	watermarkFile = "watermark"
+	appliedFile   = "applied"
 	snapshotsDir  = "snapshots"
 	// These two names are chosen by raft.FileSnapshotStore.
 	snapshotData     = "state.bin"
@@ -48,6 +49,7 @@ type Store struct {
 	db        *raftboltdb.BoltStore
 	snapshots *raft.FileSnapshotStore
 	sizes     Sizes
+	applied   Applied
 
 	mu              sync.Mutex // serializes writes with the watermark updates that describe them
 	mark            *watermark
@@ -86,9 +88,12 @@ func (s *Store) open(logger hclog.Logger) (err error) {
 	if err = s.openDatabase(); err != nil {
 		return err
 	}
-	if err = s.removeUnfinished("*"); err != nil {
-		return fmt.Errorf("remove unfinished Raft snapshots: %w", err)
+	if !s.readOnly {
+		if err = s.removeUnfinished("*"); err != nil {
+			return fmt.Errorf("remove unfinished Raft snapshots: %w", err)
+		}
 	}
+	s.applied.load(s.path(appliedFile))
 	s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, snapshotsRetained, logger)
 	if err != nil {
 		return fmt.Errorf("open Raft snapshots in %s: %w", s.dir, err)
@@ -155,7 +160,7 @@ func createDatabase(path string) error {
 
 // Close releases the files. Call it once, after Raft has shut down.
 func (s *Store) Close() error {
-	var errs []error
+	errs := []error{s.applied.close()}
 	if s.mark != nil {
 		errs = append(errs, s.mark.close())
 	}

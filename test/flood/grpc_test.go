@@ -152,7 +152,7 @@ func grpcEntries() []entry {
 		"UserServers.StartHistoryServer", "UserServers.ReadEventLog", "Access.RecordAudit", "Access.SignIn", "Access.ProcessSecrets",
 		"Uploads.Download", "Uploads.ReplicateUpload", "Uploads.ReadUpload", "WorkerSessions.Session",
 		"Archive.ArchiveLogs", "Archive.PutObjects", "Archive.GetObject", "Archive.ListObjects", "Archive.ListChanges",
-		"Peer.Promise", "Peer.PeerStats", "Peer.ReportHash", "Peer.LeaderGone", "Peer.Authenticate", "Peer.Samples", "Peer.Series",
+		"Peer.Promise", "Peer.PeerStats", "Peer.ReportHash", "Peer.SignHash", "Peer.LeaderGone", "Peer.Authenticate", "Peer.Samples", "Peer.Series",
 		"Peer.RequireFeatureLevel",
 		// Not served by masters.
 		"Worker.CheckDirectory", "Worker.Identify", "Worker.ReadLog", "Executors.Session",

@@ -61,6 +61,7 @@ func TestSimSignOn_RefusalEndsGroupsAndTokens(t *testing.T) {
 		x.expect("user list", 0, `ann +- +manual +0 `)
 		x.want("operator audit --user ann", 0, "group.analysts.member.ann=false", "revoke submitter token of ann")
 
+		time.Sleep(2 * time.Second) // for the checkpoint of the last write
 		before := x.c.View().Index()
 		x.browser(leaver).Open(x.url()+"/signin").Want(http.StatusForbidden, "may enter")
 		if x.c.View().Index() != before {

@@ -185,6 +185,7 @@ func TestSimSignOn_BrowserReturnsToItsPage(t *testing.T) {
 		if page := b.Confirm(prompt, "").Want(http.StatusOK, "ann"); page.URL.Path != "/queues" {
 			t.Errorf("got the page %s, want /queues", page.URL)
 		}
+		time.Sleep(2 * time.Second) // for the checkpoint of the last write
 		before := x.c.View().Index()
 		b.Confirm(prompt, "").Want(http.StatusOK, "ann")
 		if x.c.View().Index() != before {

@@ -412,6 +412,111 @@ func (x *HashComparison) GetReason() string {
 	return ""
 }
 
+type SignHashRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignHashRequest) Reset() {
+	*x = SignHashRequest{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignHashRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignHashRequest) ProtoMessage() {}
+
+func (x *SignHashRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignHashRequest.ProtoReflect.Descriptor instead.
+func (*SignHashRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SignHashRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type SignedHash struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Master string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	// 16 bytes.
+	Hash          []byte `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	Signature     []byte `protobuf:"bytes,3,opt,name=signature,proto3" json:"signature,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignedHash) Reset() {
+	*x = SignedHash{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignedHash) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignedHash) ProtoMessage() {}
+
+func (x *SignedHash) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignedHash.ProtoReflect.Descriptor instead.
+func (*SignedHash) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SignedHash) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *SignedHash) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *SignedHash) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
 type LeaderGoneRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	From    string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -430,7 +535,7 @@ type LeaderGoneRequest struct {
 
 func (x *LeaderGoneRequest) Reset() {
 	*x = LeaderGoneRequest{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[6]
+	mi := &file_cluster_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +547,7 @@ func (x *LeaderGoneRequest) String() string {
 func (*LeaderGoneRequest) ProtoMessage() {}
 
 func (x *LeaderGoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[6]
+	mi := &file_cluster_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +560,7 @@ func (x *LeaderGoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderGoneRequest.ProtoReflect.Descriptor instead.
 func (*LeaderGoneRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeaderGoneRequest) GetFrom() string {
@@ -524,7 +629,7 @@ type LeaderGoneResponse struct {
 
 func (x *LeaderGoneResponse) Reset() {
 	*x = LeaderGoneResponse{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[7]
+	mi := &file_cluster_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -536,7 +641,7 @@ func (x *LeaderGoneResponse) String() string {
 func (*LeaderGoneResponse) ProtoMessage() {}
 
 func (x *LeaderGoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[7]
+	mi := &file_cluster_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -549,7 +654,7 @@ func (x *LeaderGoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderGoneResponse.ProtoReflect.Descriptor instead.
 func (*LeaderGoneResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LeaderGoneResponse) GetId() string {
@@ -604,7 +709,7 @@ type AuthenticateRequest struct {
 
 func (x *AuthenticateRequest) Reset() {
 	*x = AuthenticateRequest{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[8]
+	mi := &file_cluster_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +721,7 @@ func (x *AuthenticateRequest) String() string {
 func (*AuthenticateRequest) ProtoMessage() {}
 
 func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[8]
+	mi := &file_cluster_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +734,7 @@ func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*AuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AuthenticateRequest) GetNonce() []byte {
@@ -659,7 +764,7 @@ type AuthenticateResponse struct {
 
 func (x *AuthenticateResponse) Reset() {
 	*x = AuthenticateResponse{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[9]
+	mi := &file_cluster_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +776,7 @@ func (x *AuthenticateResponse) String() string {
 func (*AuthenticateResponse) ProtoMessage() {}
 
 func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[9]
+	mi := &file_cluster_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +789,7 @@ func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthenticateResponse.ProtoReflect.Descriptor instead.
 func (*AuthenticateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AuthenticateResponse) GetId() string {
@@ -767,7 +872,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[10]
+	mi := &file_cluster_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +884,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[10]
+	mi := &file_cluster_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +897,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StatsRequest) GetAfter() string {
@@ -813,7 +918,7 @@ type SamplesPage struct {
 
 func (x *SamplesPage) Reset() {
 	*x = SamplesPage{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[11]
+	mi := &file_cluster_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +930,7 @@ func (x *SamplesPage) String() string {
 func (*SamplesPage) ProtoMessage() {}
 
 func (x *SamplesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[11]
+	mi := &file_cluster_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +943,7 @@ func (x *SamplesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplesPage.ProtoReflect.Descriptor instead.
 func (*SamplesPage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SamplesPage) GetSamples() []*WorkerSample {
@@ -867,7 +972,7 @@ type WorkerSample struct {
 
 func (x *WorkerSample) Reset() {
 	*x = WorkerSample{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[12]
+	mi := &file_cluster_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +984,7 @@ func (x *WorkerSample) String() string {
 func (*WorkerSample) ProtoMessage() {}
 
 func (x *WorkerSample) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[12]
+	mi := &file_cluster_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +997,7 @@ func (x *WorkerSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerSample.ProtoReflect.Descriptor instead.
 func (*WorkerSample) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerSample) GetWorker() string {
@@ -928,7 +1033,7 @@ type SeriesPage struct {
 
 func (x *SeriesPage) Reset() {
 	*x = SeriesPage{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[13]
+	mi := &file_cluster_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1045,7 @@ func (x *SeriesPage) String() string {
 func (*SeriesPage) ProtoMessage() {}
 
 func (x *SeriesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[13]
+	mi := &file_cluster_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1058,7 @@ func (x *SeriesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPage.ProtoReflect.Descriptor instead.
 func (*SeriesPage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SeriesPage) GetData() []byte {
@@ -1003,7 +1108,14 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\"B\n" +
 	"\x0eHashComparison\x12\x18\n" +
 	"\adiffers\x18\x01 \x01(\bR\adiffers\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xe5\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"'\n" +
+	"\x0fSignHashRequest\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"V\n" +
+	"\n" +
+	"SignedHash\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x1c\n" +
+	"\tsignature\x18\x03 \x01(\fR\tsignature\"\xe5\x01\n" +
 	"\x11LeaderGoneRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12<\n" +
 	"\acluster\x18\x02 \x01(\v2\".hearth.cluster.v1.ClusterIdentityR\acluster\x12\x16\n" +
@@ -1047,12 +1159,13 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"SeriesPage\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\tR\x04next2\xa0\x05\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next2\xef\x05\n" +
 	"\x04Peer\x12P\n" +
 	"\aPromise\x12!.hearth.cluster.v1.PromiseRequest\x1a\".hearth.cluster.v1.PromiseResponse\x12K\n" +
 	"\tPeerStats\x12\x18.hearth.cluster.v1.Empty\x1a$.hearth.cluster.v1.PeerStatsResponse\x12N\n" +
 	"\n" +
-	"ReportHash\x12\x1d.hearth.cluster.v1.HashReport\x1a!.hearth.cluster.v1.HashComparison\x12Y\n" +
+	"ReportHash\x12\x1d.hearth.cluster.v1.HashReport\x1a!.hearth.cluster.v1.HashComparison\x12M\n" +
+	"\bSignHash\x12\".hearth.cluster.v1.SignHashRequest\x1a\x1d.hearth.cluster.v1.SignedHash\x12Y\n" +
 	"\n" +
 	"LeaderGone\x12$.hearth.cluster.v1.LeaderGoneRequest\x1a%.hearth.cluster.v1.LeaderGoneResponse\x12_\n" +
 	"\fAuthenticate\x12&.hearth.cluster.v1.AuthenticateRequest\x1a'.hearth.cluster.v1.AuthenticateResponse\x12W\n" +
@@ -1072,7 +1185,7 @@ func file_cluster_v1_peer_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_peer_proto_rawDescData
 }
 
-var file_cluster_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_cluster_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_cluster_v1_peer_proto_goTypes = []any{
 	(*PromiseRequest)(nil),       // 0: hearth.cluster.v1.PromiseRequest
 	(*PromiseResponse)(nil),      // 1: hearth.cluster.v1.PromiseResponse
@@ -1080,42 +1193,46 @@ var file_cluster_v1_peer_proto_goTypes = []any{
 	(*FeatureLevelRequest)(nil),  // 3: hearth.cluster.v1.FeatureLevelRequest
 	(*HashReport)(nil),           // 4: hearth.cluster.v1.HashReport
 	(*HashComparison)(nil),       // 5: hearth.cluster.v1.HashComparison
-	(*LeaderGoneRequest)(nil),    // 6: hearth.cluster.v1.LeaderGoneRequest
-	(*LeaderGoneResponse)(nil),   // 7: hearth.cluster.v1.LeaderGoneResponse
-	(*AuthenticateRequest)(nil),  // 8: hearth.cluster.v1.AuthenticateRequest
-	(*AuthenticateResponse)(nil), // 9: hearth.cluster.v1.AuthenticateResponse
-	(*StatsRequest)(nil),         // 10: hearth.cluster.v1.StatsRequest
-	(*SamplesPage)(nil),          // 11: hearth.cluster.v1.SamplesPage
-	(*WorkerSample)(nil),         // 12: hearth.cluster.v1.WorkerSample
-	(*SeriesPage)(nil),           // 13: hearth.cluster.v1.SeriesPage
-	(*ClusterIdentity)(nil),      // 14: hearth.cluster.v1.ClusterIdentity
-	(*WorkerStats)(nil),          // 15: hearth.cluster.v1.WorkerStats
-	(*Empty)(nil),                // 16: hearth.cluster.v1.Empty
+	(*SignHashRequest)(nil),      // 6: hearth.cluster.v1.SignHashRequest
+	(*SignedHash)(nil),           // 7: hearth.cluster.v1.SignedHash
+	(*LeaderGoneRequest)(nil),    // 8: hearth.cluster.v1.LeaderGoneRequest
+	(*LeaderGoneResponse)(nil),   // 9: hearth.cluster.v1.LeaderGoneResponse
+	(*AuthenticateRequest)(nil),  // 10: hearth.cluster.v1.AuthenticateRequest
+	(*AuthenticateResponse)(nil), // 11: hearth.cluster.v1.AuthenticateResponse
+	(*StatsRequest)(nil),         // 12: hearth.cluster.v1.StatsRequest
+	(*SamplesPage)(nil),          // 13: hearth.cluster.v1.SamplesPage
+	(*WorkerSample)(nil),         // 14: hearth.cluster.v1.WorkerSample
+	(*SeriesPage)(nil),           // 15: hearth.cluster.v1.SeriesPage
+	(*ClusterIdentity)(nil),      // 16: hearth.cluster.v1.ClusterIdentity
+	(*WorkerStats)(nil),          // 17: hearth.cluster.v1.WorkerStats
+	(*Empty)(nil),                // 18: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_peer_proto_depIdxs = []int32{
-	14, // 0: hearth.cluster.v1.PromiseRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	14, // 1: hearth.cluster.v1.LeaderGoneRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	14, // 2: hearth.cluster.v1.AuthenticateResponse.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	12, // 3: hearth.cluster.v1.SamplesPage.samples:type_name -> hearth.cluster.v1.WorkerSample
-	15, // 4: hearth.cluster.v1.WorkerSample.stats:type_name -> hearth.cluster.v1.WorkerStats
+	16, // 0: hearth.cluster.v1.PromiseRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	16, // 1: hearth.cluster.v1.LeaderGoneRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	16, // 2: hearth.cluster.v1.AuthenticateResponse.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	14, // 3: hearth.cluster.v1.SamplesPage.samples:type_name -> hearth.cluster.v1.WorkerSample
+	17, // 4: hearth.cluster.v1.WorkerSample.stats:type_name -> hearth.cluster.v1.WorkerStats
 	0,  // 5: hearth.cluster.v1.Peer.Promise:input_type -> hearth.cluster.v1.PromiseRequest
-	16, // 6: hearth.cluster.v1.Peer.PeerStats:input_type -> hearth.cluster.v1.Empty
+	18, // 6: hearth.cluster.v1.Peer.PeerStats:input_type -> hearth.cluster.v1.Empty
 	4,  // 7: hearth.cluster.v1.Peer.ReportHash:input_type -> hearth.cluster.v1.HashReport
-	6,  // 8: hearth.cluster.v1.Peer.LeaderGone:input_type -> hearth.cluster.v1.LeaderGoneRequest
-	8,  // 9: hearth.cluster.v1.Peer.Authenticate:input_type -> hearth.cluster.v1.AuthenticateRequest
-	3,  // 10: hearth.cluster.v1.Peer.RequireFeatureLevel:input_type -> hearth.cluster.v1.FeatureLevelRequest
-	10, // 11: hearth.cluster.v1.Peer.Samples:input_type -> hearth.cluster.v1.StatsRequest
-	10, // 12: hearth.cluster.v1.Peer.Series:input_type -> hearth.cluster.v1.StatsRequest
-	1,  // 13: hearth.cluster.v1.Peer.Promise:output_type -> hearth.cluster.v1.PromiseResponse
-	2,  // 14: hearth.cluster.v1.Peer.PeerStats:output_type -> hearth.cluster.v1.PeerStatsResponse
-	5,  // 15: hearth.cluster.v1.Peer.ReportHash:output_type -> hearth.cluster.v1.HashComparison
-	7,  // 16: hearth.cluster.v1.Peer.LeaderGone:output_type -> hearth.cluster.v1.LeaderGoneResponse
-	9,  // 17: hearth.cluster.v1.Peer.Authenticate:output_type -> hearth.cluster.v1.AuthenticateResponse
-	16, // 18: hearth.cluster.v1.Peer.RequireFeatureLevel:output_type -> hearth.cluster.v1.Empty
-	11, // 19: hearth.cluster.v1.Peer.Samples:output_type -> hearth.cluster.v1.SamplesPage
-	13, // 20: hearth.cluster.v1.Peer.Series:output_type -> hearth.cluster.v1.SeriesPage
-	13, // [13:21] is the sub-list for method output_type
-	5,  // [5:13] is the sub-list for method input_type
+	6,  // 8: hearth.cluster.v1.Peer.SignHash:input_type -> hearth.cluster.v1.SignHashRequest
+	8,  // 9: hearth.cluster.v1.Peer.LeaderGone:input_type -> hearth.cluster.v1.LeaderGoneRequest
+	10, // 10: hearth.cluster.v1.Peer.Authenticate:input_type -> hearth.cluster.v1.AuthenticateRequest
+	3,  // 11: hearth.cluster.v1.Peer.RequireFeatureLevel:input_type -> hearth.cluster.v1.FeatureLevelRequest
+	12, // 12: hearth.cluster.v1.Peer.Samples:input_type -> hearth.cluster.v1.StatsRequest
+	12, // 13: hearth.cluster.v1.Peer.Series:input_type -> hearth.cluster.v1.StatsRequest
+	1,  // 14: hearth.cluster.v1.Peer.Promise:output_type -> hearth.cluster.v1.PromiseResponse
+	2,  // 15: hearth.cluster.v1.Peer.PeerStats:output_type -> hearth.cluster.v1.PeerStatsResponse
+	5,  // 16: hearth.cluster.v1.Peer.ReportHash:output_type -> hearth.cluster.v1.HashComparison
+	7,  // 17: hearth.cluster.v1.Peer.SignHash:output_type -> hearth.cluster.v1.SignedHash
+	9,  // 18: hearth.cluster.v1.Peer.LeaderGone:output_type -> hearth.cluster.v1.LeaderGoneResponse
+	11, // 19: hearth.cluster.v1.Peer.Authenticate:output_type -> hearth.cluster.v1.AuthenticateResponse
+	18, // 20: hearth.cluster.v1.Peer.RequireFeatureLevel:output_type -> hearth.cluster.v1.Empty
+	13, // 21: hearth.cluster.v1.Peer.Samples:output_type -> hearth.cluster.v1.SamplesPage
+	15, // 22: hearth.cluster.v1.Peer.Series:output_type -> hearth.cluster.v1.SeriesPage
+	14, // [14:23] is the sub-list for method output_type
+	5,  // [5:14] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -1134,7 +1251,7 @@ func file_cluster_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_peer_proto_rawDesc), len(file_cluster_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	Peer_Promise_FullMethodName             = "/hearth.cluster.v1.Peer/Promise"
 	Peer_PeerStats_FullMethodName           = "/hearth.cluster.v1.Peer/PeerStats"
 	Peer_ReportHash_FullMethodName          = "/hearth.cluster.v1.Peer/ReportHash"
+	Peer_SignHash_FullMethodName            = "/hearth.cluster.v1.Peer/SignHash"
 	Peer_LeaderGone_FullMethodName          = "/hearth.cluster.v1.Peer/LeaderGone"
 	Peer_Authenticate_FullMethodName        = "/hearth.cluster.v1.Peer/Authenticate"
 	Peer_RequireFeatureLevel_FullMethodName = "/hearth.cluster.v1.Peer/RequireFeatureLevel"
@@ -38,6 +39,9 @@ type PeerClient interface {
 	Promise(ctx context.Context, in *PromiseRequest, opts ...grpc.CallOption) (*PromiseResponse, error)
 	PeerStats(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*PeerStatsResponse, error)
 	ReportHash(ctx context.Context, in *HashReport, opts ...grpc.CallOption) (*HashComparison, error)
+	// Returns the master's state hash at a recent log index, signed for a checkpoint. It waits until the master
+	// has applied that index.
+	SignHash(ctx context.Context, in *SignHashRequest, opts ...grpc.CallOption) (*SignedHash, error)
 	// Asks a voter to confirm that the leader has failed.
 	LeaderGone(ctx context.Context, in *LeaderGoneRequest, opts ...grpc.CallOption) (*LeaderGoneResponse, error)
 	// Returns the master's identity, signed with the key in its data directory.
@@ -82,6 +86,16 @@ func (c *peerClient) ReportHash(ctx context.Context, in *HashReport, opts ...grp
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(HashComparison)
 	err := c.cc.Invoke(ctx, Peer_ReportHash_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) SignHash(ctx context.Context, in *SignHashRequest, opts ...grpc.CallOption) (*SignedHash, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignedHash)
+	err := c.cc.Invoke(ctx, Peer_SignHash_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +159,9 @@ type PeerServer interface {
 	Promise(context.Context, *PromiseRequest) (*PromiseResponse, error)
 	PeerStats(context.Context, *Empty) (*PeerStatsResponse, error)
 	ReportHash(context.Context, *HashReport) (*HashComparison, error)
+	// Returns the master's state hash at a recent log index, signed for a checkpoint. It waits until the master
+	// has applied that index.
+	SignHash(context.Context, *SignHashRequest) (*SignedHash, error)
 	// Asks a voter to confirm that the leader has failed.
 	LeaderGone(context.Context, *LeaderGoneRequest) (*LeaderGoneResponse, error)
 	// Returns the master's identity, signed with the key in its data directory.
@@ -173,6 +190,9 @@ func (UnimplementedPeerServer) PeerStats(context.Context, *Empty) (*PeerStatsRes
 }
 func (UnimplementedPeerServer) ReportHash(context.Context, *HashReport) (*HashComparison, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportHash not implemented")
+}
+func (UnimplementedPeerServer) SignHash(context.Context, *SignHashRequest) (*SignedHash, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignHash not implemented")
 }
 func (UnimplementedPeerServer) LeaderGone(context.Context, *LeaderGoneRequest) (*LeaderGoneResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LeaderGone not implemented")
@@ -260,6 +280,24 @@ func _Peer_ReportHash_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PeerServer).ReportHash(ctx, req.(*HashReport))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_SignHash_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignHashRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).SignHash(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_SignHash_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).SignHash(ctx, req.(*SignHashRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -372,6 +410,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportHash",
 			Handler:    _Peer_ReportHash_Handler,
+		},
+		{
+			MethodName: "SignHash",
+			Handler:    _Peer_SignHash_Handler,
 		},
 		{
 			MethodName: "LeaderGone",

@@ -117,6 +117,7 @@ type Command struct {
 	//	*Command_RemoveMaster
 	//	*Command_SetSettings
 	//	*Command_RaiseFeatureLevel
+	//	*Command_Checkpoint
 	//	*Command_RegisterWorker
 	//	*Command_LeaveWorker
 	//	*Command_MarkWorker
@@ -304,6 +305,15 @@ func (x *Command) GetRaiseFeatureLevel() *RaiseFeatureLevel {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_RaiseFeatureLevel); ok {
 			return x.RaiseFeatureLevel
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCheckpoint() *Checkpoint {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Checkpoint); ok {
+			return x.Checkpoint
 		}
 	}
 	return nil
@@ -648,6 +658,10 @@ type Command_RaiseFeatureLevel struct {
 	RaiseFeatureLevel *RaiseFeatureLevel `protobuf:"bytes,24,opt,name=raise_feature_level,json=raiseFeatureLevel,proto3,oneof"`
 }
 
+type Command_Checkpoint struct {
+	Checkpoint *Checkpoint `protobuf:"bytes,25,opt,name=checkpoint,proto3,oneof"`
+}
+
 type Command_RegisterWorker struct {
 	RegisterWorker *RegisterWorker `protobuf:"bytes,30,opt,name=register_worker,json=registerWorker,proto3,oneof"`
 }
@@ -797,6 +811,8 @@ func (*Command_RemoveMaster) isCommand_Kind() {}
 func (*Command_SetSettings) isCommand_Kind() {}
 
 func (*Command_RaiseFeatureLevel) isCommand_Kind() {}
+
+func (*Command_Checkpoint) isCommand_Kind() {}
 
 func (*Command_RegisterWorker) isCommand_Kind() {}
 
@@ -975,6 +991,122 @@ func (x *RaiseFeatureLevel) GetLevel() uint32 {
 	return 0
 }
 
+// Records the state hash that a majority of the voters had after an earlier entry. It changes no state.
+type Checkpoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Log index of that entry.
+	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// 16 bytes.
+	Hash          []byte                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	Signatures    []*CheckpointSignature `protobuf:"bytes,3,rep,name=signatures,proto3" json:"signatures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Checkpoint) Reset() {
+	*x = Checkpoint{}
+	mi := &file_replog_v1_command_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Checkpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Checkpoint) ProtoMessage() {}
+
+func (x *Checkpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
+func (*Checkpoint) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Checkpoint) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetSignatures() []*CheckpointSignature {
+	if x != nil {
+		return x.Signatures
+	}
+	return nil
+}
+
+// A master's Ed25519 signature of the index and the hash of a checkpoint.
+type CheckpointSignature struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Signature     []byte                 `protobuf:"bytes,2,opt,name=signature,proto3" json:"signature,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointSignature) Reset() {
+	*x = CheckpointSignature{}
+	mi := &file_replog_v1_command_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointSignature) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointSignature) ProtoMessage() {}
+
+func (x *CheckpointSignature) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointSignature.ProtoReflect.Descriptor instead.
+func (*CheckpointSignature) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CheckpointSignature) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *CheckpointSignature) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
 type RegisterMaster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Master        *Master                `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
@@ -984,7 +1116,7 @@ type RegisterMaster struct {
 
 func (x *RegisterMaster) Reset() {
 	*x = RegisterMaster{}
-	mi := &file_replog_v1_command_proto_msgTypes[4]
+	mi := &file_replog_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1128,7 @@ func (x *RegisterMaster) String() string {
 func (*RegisterMaster) ProtoMessage() {}
 
 func (x *RegisterMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[4]
+	mi := &file_replog_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1141,7 @@ func (x *RegisterMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterMaster.ProtoReflect.Descriptor instead.
 func (*RegisterMaster) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RegisterMaster) GetMaster() *Master {
@@ -1029,7 +1161,7 @@ type RemoveMaster struct {
 
 func (x *RemoveMaster) Reset() {
 	*x = RemoveMaster{}
-	mi := &file_replog_v1_command_proto_msgTypes[5]
+	mi := &file_replog_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1041,7 +1173,7 @@ func (x *RemoveMaster) String() string {
 func (*RemoveMaster) ProtoMessage() {}
 
 func (x *RemoveMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[5]
+	mi := &file_replog_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1054,7 +1186,7 @@ func (x *RemoveMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMaster.ProtoReflect.Descriptor instead.
 func (*RemoveMaster) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveMaster) GetId() string {
@@ -1074,7 +1206,7 @@ type SetSettings struct {
 
 func (x *SetSettings) Reset() {
 	*x = SetSettings{}
-	mi := &file_replog_v1_command_proto_msgTypes[6]
+	mi := &file_replog_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1218,7 @@ func (x *SetSettings) String() string {
 func (*SetSettings) ProtoMessage() {}
 
 func (x *SetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[6]
+	mi := &file_replog_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1231,7 @@ func (x *SetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettings.ProtoReflect.Descriptor instead.
 func (*SetSettings) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SetSettings) GetSettings() []*Setting {
@@ -1119,7 +1251,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_replog_v1_command_proto_msgTypes[7]
+	mi := &file_replog_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1263,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[7]
+	mi := &file_replog_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1276,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Setting) GetName() string {
@@ -1182,7 +1314,7 @@ type RegisterWorker struct {
 
 func (x *RegisterWorker) Reset() {
 	*x = RegisterWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[8]
+	mi := &file_replog_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1326,7 @@ func (x *RegisterWorker) String() string {
 func (*RegisterWorker) ProtoMessage() {}
 
 func (x *RegisterWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[8]
+	mi := &file_replog_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1339,7 @@ func (x *RegisterWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterWorker.ProtoReflect.Descriptor instead.
 func (*RegisterWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RegisterWorker) GetId() string {
@@ -1277,7 +1409,7 @@ type LeaveWorker struct {
 
 func (x *LeaveWorker) Reset() {
 	*x = LeaveWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[9]
+	mi := &file_replog_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1421,7 @@ func (x *LeaveWorker) String() string {
 func (*LeaveWorker) ProtoMessage() {}
 
 func (x *LeaveWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[9]
+	mi := &file_replog_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1434,7 @@ func (x *LeaveWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveWorker.ProtoReflect.Descriptor instead.
 func (*LeaveWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LeaveWorker) GetId() string {
@@ -1354,7 +1486,7 @@ type MarkWorker struct {
 
 func (x *MarkWorker) Reset() {
 	*x = MarkWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[10]
+	mi := &file_replog_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1498,7 @@ func (x *MarkWorker) String() string {
 func (*MarkWorker) ProtoMessage() {}
 
 func (x *MarkWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[10]
+	mi := &file_replog_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1511,7 @@ func (x *MarkWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkWorker.ProtoReflect.Descriptor instead.
 func (*MarkWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MarkWorker) GetId() string {
@@ -1464,7 +1596,7 @@ type ExcludeWorker struct {
 
 func (x *ExcludeWorker) Reset() {
 	*x = ExcludeWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[11]
+	mi := &file_replog_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1608,7 @@ func (x *ExcludeWorker) String() string {
 func (*ExcludeWorker) ProtoMessage() {}
 
 func (x *ExcludeWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[11]
+	mi := &file_replog_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1621,7 @@ func (x *ExcludeWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeWorker.ProtoReflect.Descriptor instead.
 func (*ExcludeWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ExcludeWorker) GetId() string {
@@ -1528,7 +1660,7 @@ type DrainWorkers struct {
 
 func (x *DrainWorkers) Reset() {
 	*x = DrainWorkers{}
-	mi := &file_replog_v1_command_proto_msgTypes[12]
+	mi := &file_replog_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1672,7 @@ func (x *DrainWorkers) String() string {
 func (*DrainWorkers) ProtoMessage() {}
 
 func (x *DrainWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[12]
+	mi := &file_replog_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1685,7 @@ func (x *DrainWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkers.ProtoReflect.Descriptor instead.
 func (*DrainWorkers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DrainWorkers) GetWorkers() []string {
@@ -1594,7 +1726,7 @@ type UndrainWorkers struct {
 
 func (x *UndrainWorkers) Reset() {
 	*x = UndrainWorkers{}
-	mi := &file_replog_v1_command_proto_msgTypes[13]
+	mi := &file_replog_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1738,7 @@ func (x *UndrainWorkers) String() string {
 func (*UndrainWorkers) ProtoMessage() {}
 
 func (x *UndrainWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[13]
+	mi := &file_replog_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1751,7 @@ func (x *UndrainWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkers.ProtoReflect.Descriptor instead.
 func (*UndrainWorkers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UndrainWorkers) GetWorkers() []string {
@@ -1643,7 +1775,7 @@ type StopDrained struct {
 
 func (x *StopDrained) Reset() {
 	*x = StopDrained{}
-	mi := &file_replog_v1_command_proto_msgTypes[14]
+	mi := &file_replog_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1787,7 @@ func (x *StopDrained) String() string {
 func (*StopDrained) ProtoMessage() {}
 
 func (x *StopDrained) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[14]
+	mi := &file_replog_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1800,7 @@ func (x *StopDrained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDrained.ProtoReflect.Descriptor instead.
 func (*StopDrained) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StopDrained) GetWorker() string {
@@ -1709,7 +1841,7 @@ type ExecutorName struct {
 
 func (x *ExecutorName) Reset() {
 	*x = ExecutorName{}
-	mi := &file_replog_v1_command_proto_msgTypes[15]
+	mi := &file_replog_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +1853,7 @@ func (x *ExecutorName) String() string {
 func (*ExecutorName) ProtoMessage() {}
 
 func (x *ExecutorName) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[15]
+	mi := &file_replog_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +1866,7 @@ func (x *ExecutorName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorName.ProtoReflect.Descriptor instead.
 func (*ExecutorName) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ExecutorName) GetJob() string {
@@ -1763,7 +1895,7 @@ type SubmitJob struct {
 
 func (x *SubmitJob) Reset() {
 	*x = SubmitJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[16]
+	mi := &file_replog_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1907,7 @@ func (x *SubmitJob) String() string {
 func (*SubmitJob) ProtoMessage() {}
 
 func (x *SubmitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[16]
+	mi := &file_replog_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1920,7 @@ func (x *SubmitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJob.ProtoReflect.Descriptor instead.
 func (*SubmitJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SubmitJob) GetSpec() *JobSpec {
@@ -1826,7 +1958,7 @@ type FinishApp struct {
 
 func (x *FinishApp) Reset() {
 	*x = FinishApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[17]
+	mi := &file_replog_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1970,7 @@ func (x *FinishApp) String() string {
 func (*FinishApp) ProtoMessage() {}
 
 func (x *FinishApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[17]
+	mi := &file_replog_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +1983,7 @@ func (x *FinishApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishApp.ProtoReflect.Descriptor instead.
 func (*FinishApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FinishApp) GetApp() string {
@@ -1899,7 +2031,7 @@ type KillJob struct {
 
 func (x *KillJob) Reset() {
 	*x = KillJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[18]
+	mi := &file_replog_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2043,7 @@ func (x *KillJob) String() string {
 func (*KillJob) ProtoMessage() {}
 
 func (x *KillJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[18]
+	mi := &file_replog_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2056,7 @@ func (x *KillJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJob.ProtoReflect.Descriptor instead.
 func (*KillJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KillJob) GetJob() string {
@@ -1952,7 +2084,7 @@ type KillJobs struct {
 
 func (x *KillJobs) Reset() {
 	*x = KillJobs{}
-	mi := &file_replog_v1_command_proto_msgTypes[19]
+	mi := &file_replog_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2096,7 @@ func (x *KillJobs) String() string {
 func (*KillJobs) ProtoMessage() {}
 
 func (x *KillJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[19]
+	mi := &file_replog_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2109,7 @@ func (x *KillJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobs.ProtoReflect.Descriptor instead.
 func (*KillJobs) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KillJobs) GetJobs() []string {
@@ -2005,7 +2137,7 @@ type NoteApp struct {
 
 func (x *NoteApp) Reset() {
 	*x = NoteApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[20]
+	mi := &file_replog_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2149,7 @@ func (x *NoteApp) String() string {
 func (*NoteApp) ProtoMessage() {}
 
 func (x *NoteApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[20]
+	mi := &file_replog_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2162,7 @@ func (x *NoteApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteApp.ProtoReflect.Descriptor instead.
 func (*NoteApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NoteApp) GetApp() string {
@@ -2059,7 +2191,7 @@ type SetSecret struct {
 
 func (x *SetSecret) Reset() {
 	*x = SetSecret{}
-	mi := &file_replog_v1_command_proto_msgTypes[21]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2203,7 @@ func (x *SetSecret) String() string {
 func (*SetSecret) ProtoMessage() {}
 
 func (x *SetSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[21]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2216,7 @@ func (x *SetSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSecret.ProtoReflect.Descriptor instead.
 func (*SetSecret) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetSecret) GetSecret() *StoredSecret {
@@ -2113,7 +2245,7 @@ type DeleteSecrets struct {
 
 func (x *DeleteSecrets) Reset() {
 	*x = DeleteSecrets{}
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2257,7 @@ func (x *DeleteSecrets) String() string {
 func (*DeleteSecrets) ProtoMessage() {}
 
 func (x *DeleteSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2270,7 @@ func (x *DeleteSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecrets.ProtoReflect.Descriptor instead.
 func (*DeleteSecrets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteSecrets) GetOwner() string {
@@ -2172,7 +2304,7 @@ type RemoveUser struct {
 
 func (x *RemoveUser) Reset() {
 	*x = RemoveUser{}
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2316,7 @@ func (x *RemoveUser) String() string {
 func (*RemoveUser) ProtoMessage() {}
 
 func (x *RemoveUser) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2329,7 @@ func (x *RemoveUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUser.ProtoReflect.Descriptor instead.
 func (*RemoveUser) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveUser) GetName() string {
@@ -2224,7 +2356,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2368,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2381,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateToken) GetName() string {
@@ -2315,7 +2447,7 @@ type SignIn struct {
 
 func (x *SignIn) Reset() {
 	*x = SignIn{}
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2327,7 +2459,7 @@ func (x *SignIn) String() string {
 func (*SignIn) ProtoMessage() {}
 
 func (x *SignIn) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2340,7 +2472,7 @@ func (x *SignIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignIn.ProtoReflect.Descriptor instead.
 func (*SignIn) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SignIn) GetIssuer() string {
@@ -2432,7 +2564,7 @@ type LinkUser struct {
 
 func (x *LinkUser) Reset() {
 	*x = LinkUser{}
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2576,7 @@ func (x *LinkUser) String() string {
 func (*LinkUser) ProtoMessage() {}
 
 func (x *LinkUser) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2589,7 @@ func (x *LinkUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkUser.ProtoReflect.Descriptor instead.
 func (*LinkUser) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LinkUser) GetName() string {
@@ -2490,7 +2622,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2634,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2647,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -2536,7 +2668,7 @@ type RecordAudit struct {
 
 func (x *RecordAudit) Reset() {
 	*x = RecordAudit{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2680,7 @@ func (x *RecordAudit) String() string {
 func (*RecordAudit) ProtoMessage() {}
 
 func (x *RecordAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2693,7 @@ func (x *RecordAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAudit.ProtoReflect.Descriptor instead.
 func (*RecordAudit) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RecordAudit) GetLines() []*AuditLine {
@@ -2593,7 +2725,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2737,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2618,7 +2750,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetTargets) GetApp() string {
@@ -2710,7 +2842,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2854,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2867,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Activity) GetExecutor() int32 {
@@ -2769,7 +2901,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2913,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2926,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -2821,7 +2953,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2965,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2978,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Placement) GetJob() string {
@@ -2922,7 +3054,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +3066,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +3079,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Preempt) GetClaims() []*Claim {
@@ -2977,7 +3109,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2989,7 +3121,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3002,7 +3134,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Claim) GetClaimant() string {
@@ -3079,7 +3211,7 @@ type Victim struct {
 
 func (x *Victim) Reset() {
 	*x = Victim{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3223,7 @@ func (x *Victim) String() string {
 func (*Victim) ProtoMessage() {}
 
 func (x *Victim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3236,7 @@ func (x *Victim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Victim.ProtoReflect.Descriptor instead.
 func (*Victim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Victim) GetRef() *ExecutorName {
@@ -3141,7 +3273,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +3285,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +3298,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *KillExecutors) GetJob() string {
@@ -3221,7 +3353,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3365,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3378,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExecutorReport) GetJob() string {
@@ -3371,7 +3503,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3515,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3528,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -3452,7 +3584,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3596,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3609,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -3504,7 +3636,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3648,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3661,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -3551,7 +3683,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3695,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3708,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Expiry) GetJob() string {
@@ -3618,7 +3750,7 @@ type ExpireJobs struct {
 
 func (x *ExpireJobs) Reset() {
 	*x = ExpireJobs{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3762,7 @@ func (x *ExpireJobs) String() string {
 func (*ExpireJobs) ProtoMessage() {}
 
 func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3775,7 @@ func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireJobs.ProtoReflect.Descriptor instead.
 func (*ExpireJobs) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExpireJobs) GetJobs() []string {
@@ -3668,7 +3800,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +3812,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +3825,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Result) GetRejection() string {
@@ -3741,7 +3873,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +3885,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +3898,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -3798,7 +3930,7 @@ type StartUserServer struct {
 
 func (x *StartUserServer) Reset() {
 	*x = StartUserServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3810,7 +3942,7 @@ func (x *StartUserServer) String() string {
 func (*StartUserServer) ProtoMessage() {}
 
 func (x *StartUserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3823,7 +3955,7 @@ func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
 func (*StartUserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StartUserServer) GetSpec() *JobSpec {
@@ -3878,7 +4010,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4022,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4035,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3927,7 +4059,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3939,7 +4071,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3952,7 +4084,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SetSchedule) GetSubmission() *JobSpec {
@@ -4002,7 +4134,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4146,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4159,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -4074,7 +4206,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4218,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4231,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -4193,7 +4325,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4337,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4350,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Waiting) GetWall() int64 {
@@ -4267,7 +4399,7 @@ type BackfillRange struct {
 
 func (x *BackfillRange) Reset() {
 	*x = BackfillRange{}
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4411,7 @@ func (x *BackfillRange) String() string {
 func (*BackfillRange) ProtoMessage() {}
 
 func (x *BackfillRange) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4424,7 @@ func (x *BackfillRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillRange.ProtoReflect.Descriptor instead.
 func (*BackfillRange) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BackfillRange) GetFirstWall() int64 {
@@ -4331,7 +4463,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4343,7 +4475,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4356,7 +4488,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -4401,7 +4533,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4545,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4558,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Rerun) GetId() string {
@@ -4470,7 +4602,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[54]
+	mi := &file_replog_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4482,7 +4614,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[54]
+	mi := &file_replog_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4495,7 +4627,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4528,7 +4660,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\x12\x14\n" +
 	"\x05early\x18\x02 \x01(\bR\x05early\x12\x1d\n" +
 	"\n" +
-	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\xcf\x17\n" +
+	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\x8f\x18\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -4548,7 +4680,10 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x0fregister_master\x18\x15 \x01(\v2 .hearth.replog.v1.RegisterMasterH\x00R\x0eregisterMaster\x12E\n" +
 	"\rremove_master\x18\x16 \x01(\v2\x1e.hearth.replog.v1.RemoveMasterH\x00R\fremoveMaster\x12B\n" +
 	"\fset_settings\x18\x17 \x01(\v2\x1d.hearth.replog.v1.SetSettingsH\x00R\vsetSettings\x12U\n" +
-	"\x13raise_feature_level\x18\x18 \x01(\v2#.hearth.replog.v1.RaiseFeatureLevelH\x00R\x11raiseFeatureLevel\x12K\n" +
+	"\x13raise_feature_level\x18\x18 \x01(\v2#.hearth.replog.v1.RaiseFeatureLevelH\x00R\x11raiseFeatureLevel\x12>\n" +
+	"\n" +
+	"checkpoint\x18\x19 \x01(\v2\x1c.hearth.replog.v1.CheckpointH\x00R\n" +
+	"checkpoint\x12K\n" +
 	"\x0fregister_worker\x18\x1e \x01(\v2 .hearth.replog.v1.RegisterWorkerH\x00R\x0eregisterWorker\x12B\n" +
 	"\fleave_worker\x18\x1f \x01(\v2\x1d.hearth.replog.v1.LeaveWorkerH\x00R\vleaveWorker\x12?\n" +
 	"\vmark_worker\x18  \x01(\v2\x1c.hearth.replog.v1.MarkWorkerH\x00R\n" +
@@ -4598,7 +4733,17 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"ticket_key\x18\x03 \x01(\tR\tticketKey\")\n" +
 	"\x11RaiseFeatureLevel\x12\x14\n" +
-	"\x05level\x18\x01 \x01(\rR\x05level\"B\n" +
+	"\x05level\x18\x01 \x01(\rR\x05level\"}\n" +
+	"\n" +
+	"Checkpoint\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\fR\x04hash\x12E\n" +
+	"\n" +
+	"signatures\x18\x03 \x03(\v2%.hearth.replog.v1.CheckpointSignatureR\n" +
+	"signatures\"K\n" +
+	"\x13CheckpointSignature\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1c\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"B\n" +
 	"\x0eRegisterMaster\x120\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterR\x06master\"\x1e\n" +
 	"\fRemoveMaster\x12\x0e\n" +
@@ -4904,163 +5049,167 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_replog_v1_command_proto_goTypes = []any{
-	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
-	(*Command)(nil),           // 1: hearth.replog.v1.Command
-	(*InitCluster)(nil),       // 2: hearth.replog.v1.InitCluster
-	(*RaiseFeatureLevel)(nil), // 3: hearth.replog.v1.RaiseFeatureLevel
-	(*RegisterMaster)(nil),    // 4: hearth.replog.v1.RegisterMaster
-	(*RemoveMaster)(nil),      // 5: hearth.replog.v1.RemoveMaster
-	(*SetSettings)(nil),       // 6: hearth.replog.v1.SetSettings
-	(*Setting)(nil),           // 7: hearth.replog.v1.Setting
-	(*RegisterWorker)(nil),    // 8: hearth.replog.v1.RegisterWorker
-	(*LeaveWorker)(nil),       // 9: hearth.replog.v1.LeaveWorker
-	(*MarkWorker)(nil),        // 10: hearth.replog.v1.MarkWorker
-	(*ExcludeWorker)(nil),     // 11: hearth.replog.v1.ExcludeWorker
-	(*DrainWorkers)(nil),      // 12: hearth.replog.v1.DrainWorkers
-	(*UndrainWorkers)(nil),    // 13: hearth.replog.v1.UndrainWorkers
-	(*StopDrained)(nil),       // 14: hearth.replog.v1.StopDrained
-	(*ExecutorName)(nil),      // 15: hearth.replog.v1.ExecutorName
-	(*SubmitJob)(nil),         // 16: hearth.replog.v1.SubmitJob
-	(*FinishApp)(nil),         // 17: hearth.replog.v1.FinishApp
-	(*KillJob)(nil),           // 18: hearth.replog.v1.KillJob
-	(*KillJobs)(nil),          // 19: hearth.replog.v1.KillJobs
-	(*NoteApp)(nil),           // 20: hearth.replog.v1.NoteApp
-	(*SetSecret)(nil),         // 21: hearth.replog.v1.SetSecret
-	(*DeleteSecrets)(nil),     // 22: hearth.replog.v1.DeleteSecrets
-	(*RemoveUser)(nil),        // 23: hearth.replog.v1.RemoveUser
-	(*CreateToken)(nil),       // 24: hearth.replog.v1.CreateToken
-	(*SignIn)(nil),            // 25: hearth.replog.v1.SignIn
-	(*LinkUser)(nil),          // 26: hearth.replog.v1.LinkUser
-	(*RevokeToken)(nil),       // 27: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),       // 28: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),        // 29: hearth.replog.v1.SetTargets
-	(*Activity)(nil),          // 30: hearth.replog.v1.Activity
-	(*PlaceExecutors)(nil),    // 31: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),         // 32: hearth.replog.v1.Placement
-	(*Preempt)(nil),           // 33: hearth.replog.v1.Preempt
-	(*Claim)(nil),             // 34: hearth.replog.v1.Claim
-	(*Victim)(nil),            // 35: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),     // 36: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 37: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 38: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 39: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 40: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 41: hearth.replog.v1.Expiry
-	(*ExpireJobs)(nil),        // 42: hearth.replog.v1.ExpireJobs
-	(*Result)(nil),            // 43: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 44: hearth.replog.v1.PlacementResult
-	(*StartUserServer)(nil),   // 45: hearth.replog.v1.StartUserServer
-	(*KillDrivers)(nil),       // 46: hearth.replog.v1.KillDrivers
-	(*SetSchedule)(nil),       // 47: hearth.replog.v1.SetSchedule
-	(*ChangeSchedule)(nil),    // 48: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),       // 49: hearth.replog.v1.RunSchedule
-	(*Waiting)(nil),           // 50: hearth.replog.v1.Waiting
-	(*BackfillRange)(nil),     // 51: hearth.replog.v1.BackfillRange
-	(*Advance)(nil),           // 52: hearth.replog.v1.Advance
-	(*Rerun)(nil),             // 53: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),     // 54: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),   // 55: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 56: hearth.replog.v1.Settings
-	(*Master)(nil),            // 57: hearth.replog.v1.Master
-	(*Offer)(nil),             // 58: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),   // 59: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),           // 60: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),      // 61: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),         // 62: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 63: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 64: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 65: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 66: hearth.replog.v1.Hold
-	(*Label)(nil),             // 67: hearth.replog.v1.Label
-	(*JobKey)(nil),            // 68: hearth.replog.v1.JobKey
-	(*Run)(nil),               // 69: hearth.replog.v1.Run
+	(*Batch)(nil),               // 0: hearth.replog.v1.Batch
+	(*Command)(nil),             // 1: hearth.replog.v1.Command
+	(*InitCluster)(nil),         // 2: hearth.replog.v1.InitCluster
+	(*RaiseFeatureLevel)(nil),   // 3: hearth.replog.v1.RaiseFeatureLevel
+	(*Checkpoint)(nil),          // 4: hearth.replog.v1.Checkpoint
+	(*CheckpointSignature)(nil), // 5: hearth.replog.v1.CheckpointSignature
+	(*RegisterMaster)(nil),      // 6: hearth.replog.v1.RegisterMaster
+	(*RemoveMaster)(nil),        // 7: hearth.replog.v1.RemoveMaster
+	(*SetSettings)(nil),         // 8: hearth.replog.v1.SetSettings
+	(*Setting)(nil),             // 9: hearth.replog.v1.Setting
+	(*RegisterWorker)(nil),      // 10: hearth.replog.v1.RegisterWorker
+	(*LeaveWorker)(nil),         // 11: hearth.replog.v1.LeaveWorker
+	(*MarkWorker)(nil),          // 12: hearth.replog.v1.MarkWorker
+	(*ExcludeWorker)(nil),       // 13: hearth.replog.v1.ExcludeWorker
+	(*DrainWorkers)(nil),        // 14: hearth.replog.v1.DrainWorkers
+	(*UndrainWorkers)(nil),      // 15: hearth.replog.v1.UndrainWorkers
+	(*StopDrained)(nil),         // 16: hearth.replog.v1.StopDrained
+	(*ExecutorName)(nil),        // 17: hearth.replog.v1.ExecutorName
+	(*SubmitJob)(nil),           // 18: hearth.replog.v1.SubmitJob
+	(*FinishApp)(nil),           // 19: hearth.replog.v1.FinishApp
+	(*KillJob)(nil),             // 20: hearth.replog.v1.KillJob
+	(*KillJobs)(nil),            // 21: hearth.replog.v1.KillJobs
+	(*NoteApp)(nil),             // 22: hearth.replog.v1.NoteApp
+	(*SetSecret)(nil),           // 23: hearth.replog.v1.SetSecret
+	(*DeleteSecrets)(nil),       // 24: hearth.replog.v1.DeleteSecrets
+	(*RemoveUser)(nil),          // 25: hearth.replog.v1.RemoveUser
+	(*CreateToken)(nil),         // 26: hearth.replog.v1.CreateToken
+	(*SignIn)(nil),              // 27: hearth.replog.v1.SignIn
+	(*LinkUser)(nil),            // 28: hearth.replog.v1.LinkUser
+	(*RevokeToken)(nil),         // 29: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),         // 30: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),          // 31: hearth.replog.v1.SetTargets
+	(*Activity)(nil),            // 32: hearth.replog.v1.Activity
+	(*PlaceExecutors)(nil),      // 33: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),           // 34: hearth.replog.v1.Placement
+	(*Preempt)(nil),             // 35: hearth.replog.v1.Preempt
+	(*Claim)(nil),               // 36: hearth.replog.v1.Claim
+	(*Victim)(nil),              // 37: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),       // 38: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),      // 39: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),     // 40: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),    // 41: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),     // 42: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),              // 43: hearth.replog.v1.Expiry
+	(*ExpireJobs)(nil),          // 44: hearth.replog.v1.ExpireJobs
+	(*Result)(nil),              // 45: hearth.replog.v1.Result
+	(*PlacementResult)(nil),     // 46: hearth.replog.v1.PlacementResult
+	(*StartUserServer)(nil),     // 47: hearth.replog.v1.StartUserServer
+	(*KillDrivers)(nil),         // 48: hearth.replog.v1.KillDrivers
+	(*SetSchedule)(nil),         // 49: hearth.replog.v1.SetSchedule
+	(*ChangeSchedule)(nil),      // 50: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),         // 51: hearth.replog.v1.RunSchedule
+	(*Waiting)(nil),             // 52: hearth.replog.v1.Waiting
+	(*BackfillRange)(nil),       // 53: hearth.replog.v1.BackfillRange
+	(*Advance)(nil),             // 54: hearth.replog.v1.Advance
+	(*Rerun)(nil),               // 55: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),       // 56: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),     // 57: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),            // 58: hearth.replog.v1.Settings
+	(*Master)(nil),              // 59: hearth.replog.v1.Master
+	(*Offer)(nil),               // 60: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),     // 61: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),             // 62: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),        // 63: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),           // 64: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),        // 65: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),     // 66: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),   // 67: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),                // 68: hearth.replog.v1.Hold
+	(*Label)(nil),               // 69: hearth.replog.v1.Label
+	(*JobKey)(nil),              // 70: hearth.replog.v1.JobKey
+	(*Run)(nil),                 // 71: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
 	2,  // 1: hearth.replog.v1.Command.init_cluster:type_name -> hearth.replog.v1.InitCluster
-	4,  // 2: hearth.replog.v1.Command.register_master:type_name -> hearth.replog.v1.RegisterMaster
-	5,  // 3: hearth.replog.v1.Command.remove_master:type_name -> hearth.replog.v1.RemoveMaster
-	6,  // 4: hearth.replog.v1.Command.set_settings:type_name -> hearth.replog.v1.SetSettings
+	6,  // 2: hearth.replog.v1.Command.register_master:type_name -> hearth.replog.v1.RegisterMaster
+	7,  // 3: hearth.replog.v1.Command.remove_master:type_name -> hearth.replog.v1.RemoveMaster
+	8,  // 4: hearth.replog.v1.Command.set_settings:type_name -> hearth.replog.v1.SetSettings
 	3,  // 5: hearth.replog.v1.Command.raise_feature_level:type_name -> hearth.replog.v1.RaiseFeatureLevel
-	8,  // 6: hearth.replog.v1.Command.register_worker:type_name -> hearth.replog.v1.RegisterWorker
-	9,  // 7: hearth.replog.v1.Command.leave_worker:type_name -> hearth.replog.v1.LeaveWorker
-	10, // 8: hearth.replog.v1.Command.mark_worker:type_name -> hearth.replog.v1.MarkWorker
-	11, // 9: hearth.replog.v1.Command.exclude_worker:type_name -> hearth.replog.v1.ExcludeWorker
-	16, // 10: hearth.replog.v1.Command.submit_job:type_name -> hearth.replog.v1.SubmitJob
-	17, // 11: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
-	18, // 12: hearth.replog.v1.Command.kill_job:type_name -> hearth.replog.v1.KillJob
-	29, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
-	20, // 14: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
-	24, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
-	27, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
-	28, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
-	23, // 18: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
-	25, // 19: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
-	26, // 20: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
-	31, // 21: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	36, // 22: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	38, // 23: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	39, // 24: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	40, // 25: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	42, // 26: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
-	33, // 27: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	46, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	45, // 29: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
-	12, // 30: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	13, // 31: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	14, // 32: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	21, // 33: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
-	22, // 34: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	47, // 35: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	48, // 36: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	49, // 37: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	53, // 38: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	54, // 39: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
-	19, // 40: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
-	55, // 41: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	56, // 42: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	57, // 43: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 44: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	58, // 45: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	37, // 46: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	59, // 47: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	15, // 48: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	60, // 49: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	61, // 50: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	62, // 51: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	63, // 52: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	64, // 53: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	30, // 54: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
-	32, // 55: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	65, // 56: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	34, // 57: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	66, // 58: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	35, // 59: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 60: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	37, // 61: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	41, // 62: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	44, // 63: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	60, // 64: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	67, // 65: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	60, // 66: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	52, // 67: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	68, // 68: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	52, // 69: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	68, // 70: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	60, // 71: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	52, // 72: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	50, // 73: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
-	51, // 74: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
-	69, // 75: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	60, // 76: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	68, // 77: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	4,  // 6: hearth.replog.v1.Command.checkpoint:type_name -> hearth.replog.v1.Checkpoint
+	10, // 7: hearth.replog.v1.Command.register_worker:type_name -> hearth.replog.v1.RegisterWorker
+	11, // 8: hearth.replog.v1.Command.leave_worker:type_name -> hearth.replog.v1.LeaveWorker
+	12, // 9: hearth.replog.v1.Command.mark_worker:type_name -> hearth.replog.v1.MarkWorker
+	13, // 10: hearth.replog.v1.Command.exclude_worker:type_name -> hearth.replog.v1.ExcludeWorker
+	18, // 11: hearth.replog.v1.Command.submit_job:type_name -> hearth.replog.v1.SubmitJob
+	19, // 12: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
+	20, // 13: hearth.replog.v1.Command.kill_job:type_name -> hearth.replog.v1.KillJob
+	31, // 14: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
+	22, // 15: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
+	26, // 16: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
+	29, // 17: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
+	30, // 18: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
+	25, // 19: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
+	27, // 20: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
+	28, // 21: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
+	33, // 22: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	38, // 23: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	40, // 24: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	41, // 25: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	42, // 26: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	44, // 27: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
+	35, // 28: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	48, // 29: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	47, // 30: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
+	14, // 31: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	15, // 32: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	16, // 33: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	23, // 34: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
+	24, // 35: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
+	49, // 36: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	50, // 37: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	51, // 38: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	55, // 39: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	56, // 40: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	21, // 41: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
+	57, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	58, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	5,  // 44: hearth.replog.v1.Checkpoint.signatures:type_name -> hearth.replog.v1.CheckpointSignature
+	59, // 45: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	9,  // 46: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	60, // 47: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	39, // 48: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	61, // 49: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	17, // 50: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	62, // 51: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	63, // 52: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	64, // 53: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	65, // 54: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	66, // 55: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	32, // 56: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
+	34, // 57: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	67, // 58: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	36, // 59: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	68, // 60: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	37, // 61: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	17, // 62: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	39, // 63: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	43, // 64: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	46, // 65: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	62, // 66: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	69, // 67: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	62, // 68: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	54, // 69: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	70, // 70: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	54, // 71: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	70, // 72: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	62, // 73: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	54, // 74: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	52, // 75: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
+	53, // 76: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
+	71, // 77: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	62, // 78: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	70, // 79: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -5075,6 +5224,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_RemoveMaster)(nil),
 		(*Command_SetSettings)(nil),
 		(*Command_RaiseFeatureLevel)(nil),
+		(*Command_Checkpoint)(nil),
 		(*Command_RegisterWorker)(nil),
 		(*Command_LeaveWorker)(nil),
 		(*Command_MarkWorker)(nil),
@@ -5117,7 +5267,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -98,7 +98,7 @@ func TestChurn_NoFileOrGoroutineLeaks(t *testing.T) {
 	testtier.Long(t)
 	executors := testtier.Scale(churnDefault, churnFull)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: churnConcurrency})
-	// Warm up until the standbys have dialed the leader to report their first state hash.
+	// Warm up until the masters have dialed each other to compare their state hashes.
 	for index := uint64(0); index <= firstCheckpoint; {
 		churn(t, c, 4*churnConcurrency)
 		v, err := c.Leader(t).View()

@@ -22,6 +22,7 @@ const (
 	ExitNoLeader   = 3
 	ExitRejected   = 4
 	ExitInUse      = 5
+	ExitDiverged   = 6
 	ExitTimeout    = 124
 	ExitUnknownJob = 125
 	ExitKilled     = 130

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -93,6 +94,9 @@ ready.json once it has joined a cluster.`,
 				return logFatal(log, conf.Log, err)
 			}
 			m, err := masterd.New(cfg, deps)
+			if errors.Is(err, masterd.ErrDiverged) { // the systemd unit does not restart after this code
+				err = &cmdutil.ExitError{Code: cmdutil.ExitDiverged, Err: err}
+			}
 			if err != nil {
 				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", masterPorts(conf).explain(err)))
 			}

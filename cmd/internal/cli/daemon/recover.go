@@ -23,9 +23,10 @@ type RecoverView struct {
 // NewRecover returns the `hearth operator recover` command.
 func NewRecover(s cmdutil.Streams) *cobra.Command {
 	var (
-		dataDir     string
-		dryRun, yes bool
-		out         cmdutil.Output
+		dataDir        string
+		dryRun, yes    bool
+		acceptDiverged bool
+		out            cmdutil.Output
 	)
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir DIR",
@@ -43,13 +44,15 @@ return with their old data. A copy of the previous state is kept in DIR.`,
 	cmd.Flags().StringVar(&dataDir, "data-dir", "", "data directory of the surviving master (required)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "report the result without changing anything")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&acceptDiverged, "accept-diverged", false,
+		"accept a diverged state; finished jobs may run again")
 	out.Bind(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if dataDir == "" {
 			return cmdutil.Usagef("operator recover: --data-dir is required: " +
 				"pass the surviving master's data directory")
 		}
-		report, err := recovery.DryRun(dataDir, time.Now())
+		report, err := recovery.DryRun(dataDir, time.Now(), acceptDiverged)
 		if err != nil {
 			return err
 		}
