@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/raftnode/store"
 )
 
 // hashicorp/raft compacts its log by the number of entries, but an entry has between 100 bytes and
@@ -69,6 +70,21 @@ func (n *Node) limitTrailingLogs() error {
 	c := n.raft.ReloadableConfig()
 	c.TrailingLogs = min(n.cfg.TrailingLogs, n.store.Sizes().NewestWithin(2*n.logBudget()))
 	return n.raft.ReloadConfig(c)
+}
+
+// dropFirstEntry deletes log entry 1 if a snapshot has replaced it. A leader without that entry sends a new master its
+// snapshot instead of the whole log, which an earlier version may have applied by other rules. It runs at the start,
+// because that is when the version changes.
+func dropFirstEntry(st *store.Store) error {
+	snapshots, err := st.List()
+	if err != nil || len(snapshots) == 0 || snapshots[0].Index <= 1 {
+		return err
+	}
+	first, err := st.FirstIndex()
+	if err != nil || first != 1 {
+		return err
+	}
+	return st.DeleteRange(1, 1)
 }
 
 // pace delays the leader after an entry, in proportion to its size, while a snapshot is being written or sent.

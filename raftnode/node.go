@@ -71,6 +71,9 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := dropFirstEntry(st); err != nil {
+		return nil, errors.Join(err, st.Close())
+	}
 	n := &Node{
 		cfg: cfg, log: log, wall: deps.Wall, fsm: deps.FSM, store: st,
 		terms: newTermTracker(), queue: newProposalQueue(), calls: newCalls(), observer: deps.Observer,
