@@ -119,3 +119,16 @@ print(open(".hearth-python-line").read(), threading.active_count())`
 		t.Errorf("got %q, want line 4 and no visible thread", got)
 	}
 }
+
+func TestPythonMain_LogsPy4JsCallsOnlyOnRequest(t *testing.T) {
+	const calls = "\nfor name in ('py4j.clientserver', 'py4j.java_gateway'): logging.getLogger(name).debug('call'); logging.getLogger(name).info('info')"
+	for setUp, want := range map[string]string{
+		"logging.basicConfig(format='%(message)s')":                                              "",
+		"logging.basicConfig(format='%(message)s', level='DEBUG')":                               "info\ninfo\n",
+		"logging.basicConfig(format='%(message)s'); logging.getLogger('py4j').setLevel('DEBUG')": "call\ninfo\ncall\ninfo\n",
+	} {
+		if _, out, code := runPython(t, "import logging; "+setUp+calls, PythonMain().Name); out != want || code != 0 {
+			t.Errorf("%s: got %d and %q, want %q", setUp, code, out, want)
+		}
+	}
+}

@@ -101,6 +101,18 @@ def record_deletions():
     sys.addaudithook(hook)
 
 
+def keep_keys_out_of_log():
+    """At DEBUG, Py4J logs each call to the JVM with its arguments, such as a key in builder.config()."""
+    import logging
+
+    # A level on the logger "py4j" would also turn on its INFO records for a program that logs only warnings.
+    def is_wanted(record):
+        return record.levelno > logging.DEBUG or logging.getLogger("py4j").level == logging.DEBUG
+
+    for module in ("clientserver", "java_gateway"):
+        logging.getLogger("py4j." + module).addFilter(is_wanted)
+
+
 def become_main(path):
     """Sets up the interpreter as if it had been started with the script, and returns the script's globals."""
     from importlib.machinery import SourceFileLoader
@@ -148,6 +160,7 @@ def run():
     path, pid = sys.argv[0], os.getpid()
     if not os.access(path, os.R_OK):
         os.execv(sys.executable, [sys.executable, path])  # for Python's usual error
+    keep_keys_out_of_log()
     variables = become_main(path)
     mark_no_exception(True)
     note_failed_threads()
