@@ -12,13 +12,13 @@ import (
 // The lists are exact, unlike the pattern of Redact, because the masters cannot read a setting that they have
 // encrypted. They may grow at any time, since an encrypted value is recognized by its form.
 var (
-	knownVariable = exactly(
+	knownVariable = regexp.MustCompile(exactly(
 		`AWS_(ACCESS_KEY|ACCESS_KEY_ID|SECRET_KEY|SECRET_ACCESS_KEY|SESSION_TOKEN)`,
 		`AZURE_(CLIENT_SECRET|STORAGE_(KEY|ACCOUNT_KEY|ACCESS_KEY|SAS_TOKEN|CONNECTION_STRING))`,
 		`HADOOP_CREDSTORE_PASSWORD|PGPASSWORD|MYSQL_PWD`,
-	)
+	))
 	// The first group has Hadoop's properties, for the whole job or for one catalog, and the second has Iceberg's.
-	knownProperty = exactly(
+	knownProperty = regexp.MustCompile(exactly(
 		`spark\.(hadoop\.|sql\.catalog\..+\.hadoop\.)?`+oneOf(
 			`fs\.s3a\.(bucket\..+\.)?(access\.key|secret\.key|session\.token|(server-side-)?encryption\.key)`,
 			`fs\.s3a\.proxy\.password|fs\.s3[an]?\.aws(AccessKeyId|SecretAccessKey)`,
@@ -35,16 +35,14 @@ var (
 		),
 		`spark\.(.+\.)?sasl\.jaas\.config`,
 		`spark\.kafka\.clusters\..+\.ssl\.(key|keystore|truststore)\.password`,
-	)
+	))
 	// variableProperty matches the start of a property that sets a variable.
 	variableProperty = regexp.MustCompile(`^spark\.(executorEnv|yarn\.appMasterEnv|kubernetes\.driverEnv)\.`)
 )
 
 func oneOf(patterns ...string) string { return `(` + strings.Join(patterns, `|`) + `)` }
 
-func exactly(patterns ...string) *regexp.Regexp {
-	return regexp.MustCompile(`^` + oneOf(patterns...) + `$`)
-}
+func exactly(patterns ...string) string { return `^` + oneOf(patterns...) + `$` }
 
 // IsKnownKey reports whether a variable or a Spark property is known to hold a key or a password, and value is one in
 // clear. A value that refers to a variable of the worker or to a secret, as in ${env:NAME}, is none.

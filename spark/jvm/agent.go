@@ -21,8 +21,8 @@ const (
 	// Files lets an executor reach the working directory of a cluster-mode driver on another host, and records when
 	// Spark fetches inputs into the executor's own. It also refuses to create files that the driver would not find.
 	Files Feature = "files"
-	// Kryo makes a task fail if it cannot write the end of a shuffle file or a cached block, as on a full disk. A driver
-	// needs it too, because it runs the tasks of a local master.
+	// Kryo makes a task fail if it cannot write the end of a shuffle file or a cached block, as on a full disk.
+	// A driver needs it too, because it runs the tasks of a local master.
 	Kryo Feature = "kryo"
 	// Disks makes a client-mode driver refuse to write a dataset to a disk that its executors do not share. A
 	// cluster-mode driver always does that.
