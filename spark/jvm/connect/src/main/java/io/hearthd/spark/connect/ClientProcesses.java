@@ -17,7 +17,7 @@ final class ClientProcesses {
   /** Records a session's process, and returns those of all live sessions by their clients' IDs. */
   static synchronized Map<String, String> exchange(String session, String process) {
     Map<String, SessionHolderInfo> active = ConnectServer.activeSessions();
-    processes.put(session, process);
+    processes.putIfAbsent(session, process); // a forked child also calls with its parent's session
     processes.keySet().retainAll(active.keySet());
     Map<String, String> live = new HashMap<>();
     processes.forEach((id, description) -> live.put(active.get(id).sessionId(), description));

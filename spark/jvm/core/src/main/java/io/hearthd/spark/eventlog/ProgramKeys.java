@@ -20,7 +20,12 @@ import org.apache.spark.scheduler.SparkListenerStageSubmitted;
 public final class ProgramKeys implements DriverPlugin {
   private static final String PATTERN = "spark.redaction.regex";
   private static final String SPARKS_PATTERN = "(?i)secret|password|token|access[.]?key";
-  private static final String MORE_KEYS = "|" + Keys.NAME;
+
+  /**
+   * Spark also applies the pattern to values, such as those of SHOW TBLPROPERTIES. The prefix keeps
+   * it from masking the name of a column, such as account_key.
+   */
+  static final String MORE_KEYS = "|^(?=spark[.]|fs[.])\\S*?" + Keys.NAME;
 
   @Override
   public Map<String, String> init(SparkContext context, PluginContext unused) {

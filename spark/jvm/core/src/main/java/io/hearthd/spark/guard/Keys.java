@@ -11,7 +11,8 @@ public final class Keys {
    */
   public static final String NAME =
       "(?i:(secret|password|token|credential|jaas[.]config|header[.]authorization"
-          + "|(secret|access|account|api|private|encryption|sse)[._-]?key)$"
+          + "|(secret|access|account|api|private|encryption|sse|storage)[._-]?key"
+          + "|_pwd|connection[._-]string([.]\\S*)?)$"
           + "|azure[.](account[.](key|oauth2[.]client[.]secret)|sas)[.])";
 
   private Keys() {}
