@@ -32,7 +32,7 @@ func minLevel(c *replogv1.Command) uint32 {
 	if raise := c.GetRaiseFeatureLevel(); raise != nil {
 		return max(raise.GetLevel(), 1) - 1 // no level is skipped
 	}
-	if c.GetCheckpoint() != nil {
+	if c.GetCheckpoint() != nil || hasSparkChdir(carriedSpec(c)) {
 		return FeatureLevel4
 	}
 	if needsLevel3(c) {

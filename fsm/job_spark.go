@@ -46,6 +46,22 @@ func (t *tx) sparkDriverOf(spec *model.JobSpec) (*model.Job, bool) {
 	return d, ok && d.Spec.SparkSubmit
 }
 
+// hasSparkChdir reports whether a spec, which may be nil, is that of a Spark job with --chdir.
+func hasSparkChdir(spec *replogv1.JobSpec) bool {
+	return slices.ContainsFunc(spec.GetProcessSpec().GetRequire(), func(label *replogv1.Label) bool {
+		return label.GetName() == model.CapabilitySparkChdir
+	})
+}
+
+// inheritSparkChdir makes executors start in the directory of their driver's --chdir. Only a driver of feature level 4
+// has the capability.
+func (t *tx) inheritSparkChdir(spec *model.JobSpec) {
+	if d, ok := t.sparkDriverOf(spec); ok && d.Spec.Require[model.CapabilitySparkChdir] != "" {
+		spec.Command.Dir = d.Spec.Command.Dir
+		spec.Require = model.WithCapability(spec.Require, model.CapabilitySparkChdir)
+	}
+}
+
 // inSparkIndex reports whether gateways serve the application.
 func inSparkIndex(a *model.Job) bool { return a.Spec.Spark != nil && a.NeedsSession() }
 

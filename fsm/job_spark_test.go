@@ -211,3 +211,30 @@ func TestSparkOverhead_SettingAppliesAtSubmission(t *testing.T) {
 		}
 	}
 }
+
+func TestSpark_ExecutorsInheritOnlyTheDirectoryOfLevel4(t *testing.T) {
+	t.Parallel()
+	for hasCapability, want := range map[bool]string{true: "/shared/shop", false: ""} {
+		w, driver, worker := newWorld(t), driverOf(true), regWorker("w1", 1, 8)
+		worker.GetRegisterWorker().Offer.Labels = []*replogv1.Label{{Name: model.CapabilitySparkChdir, Value: model.CapabilityValue}}
+		for level := range uint32(FeatureLevel4) {
+			w.must(raiseLevel(level + 1))
+		}
+		w.must(worker)
+		driver.SparkSubmit, driver.Command.Dir = true, "/shared/shop"
+		if hasCapability {
+			driver.Require = model.WithCapability(nil, model.CapabilitySparkChdir)
+		}
+		if got := minLevel(submitDriver(driver)); (got == FeatureLevel4) != hasCapability {
+			t.Errorf("requiring %v: got level %d, want level 4: %t", driver.Require, got, hasCapability)
+		}
+		id := w.must(submitDriver(driver)).Job
+		w.launch(id, "w1")
+		spec := sparkSpec()
+		spec.Driver, spec.Attempt = id, 1
+		got := w.app(w.must(regApp(spec)).Job).Spec
+		if got.Command.Dir != want || (got.Require[model.CapabilitySparkChdir] != "") != hasCapability {
+			t.Errorf("got the directory %q and the labels %v, want %q", got.Command.Dir, got.Require, want)
+		}
+	}
+}

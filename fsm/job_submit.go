@@ -86,6 +86,7 @@ func (t *tx) prepareApp(c *replogv1.Command, a *model.Job) (Result, bool) {
 		return Result{Job: same.ID, Token: same.Token, Repeated: true}, false
 	}
 	t.requireDriversPython(spec)
+	t.inheritSparkChdir(spec)
 	t.inheritSecretProperties(spec)
 	t.inheritOptionalSecrets(spec)
 	if res, ok := t.admitAppSecrets(spec); !ok {

@@ -24,6 +24,9 @@ const (
 	CapabilityEncryptedValues = CapabilityPrefix + "encrypted-values"
 	// CapabilitySandbox means that work has a private /tmp and /dev/shm, and does not see other users' processes.
 	CapabilitySandbox = CapabilityPrefix + "sandbox"
+	// CapabilitySparkChdir means that the worker can start Spark in the directory of Command.Dir. Every worker of
+	// this version has it, so Capabilities does not list it.
+	CapabilitySparkChdir = CapabilityPrefix + "spark-chdir"
 )
 
 // TimeZoneLabel is the label in which a worker reports the time zone of its host. It is no capability, but operators

@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -19,9 +20,6 @@ func sparkSpecOf(
 	if in.GetDeployMode() == "client" {
 		return model.JobSpec{}, "", invalid("deploy_mode client: the driver of a Spark application that is sent " +
 			"to the masters runs in the cluster; omit deploy_mode, or run spark-submit yourself")
-	}
-	if in.GetChdir() != "" {
-		return model.JobSpec{}, "", invalid("chdir: does not apply to a Spark application; remove it")
 	}
 	app := in.GetSpark()
 	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
@@ -60,6 +58,7 @@ func sparkProperties(in *apiv1.SubmitRequest) map[string]string {
 		submit.DisconnectProperty: in.GetDisconnect(), submit.NotifyProperty: in.GetNotify(),
 		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
 		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()), submit.RetryDelayProperty: in.GetRetryDelay(),
+		sparkconf.Chdir: in.GetChdir(),
 	} {
 		if value != "" {
 			props[key] = value

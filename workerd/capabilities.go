@@ -22,7 +22,10 @@ var errCapabilityLost = errors.New("the worker no longer has the capability")
 // capabilitiesWith returns the worker's capability labels with the given supervisor, which may be
 // older than the worker. It is safe for concurrent use.
 func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
-	labels := map[string]string{model.CapabilityEncryptedValues: model.CapabilityValue}
+	labels := map[string]string{
+		model.CapabilityEncryptedValues: model.CapabilityValue,
+		model.CapabilitySparkChdir:      model.CapabilityValue,
+	}
 	if info.MemoryLimits {
 		labels[model.CapabilityMemoryLimit] = model.CapabilityValue
 	}

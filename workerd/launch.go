@@ -458,6 +458,9 @@ func withDirHint(req *wire.LaunchRequest, user *account.Account, err error) erro
 	if user != nil {
 		err = fmt.Errorf("%w for user %s", err, user.Name)
 	}
+	if req.Spec.UsesSpark() {
+		return fmt.Errorf("%w (--chdir needs a directory that the workers share, and Hearth does not create it)", err)
+	}
 	if req.Spec.Kind == model.KindDriver {
 		return fmt.Errorf("%w (change or omit --chdir)", err)
 	}

@@ -400,7 +400,9 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		hostname = w.cfg.Advertise
 	}
 	labels := w.labels(p, p.spark.Installed)
-	others := []string{model.TimeZoneLabel, sparkconf.KeytabCapability, model.CapabilityEncryptedValues}
+	others := []string{
+		model.TimeZoneLabel, sparkconf.KeytabCapability, model.CapabilityEncryptedValues, model.CapabilitySparkChdir,
+	}
 	reserved := len(model.Capabilities()) + len(others)
 	if most := model.MaxLabels - reserved; len(labels) > most {
 		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), most)

@@ -50,6 +50,22 @@ func TestExtract_CreatesOnlyPrivateFilesAndDirectories(t *testing.T) {
 	}
 }
 
+func TestExtractReadOnly_LeavesNothingWritable(t *testing.T) {
+	script := &zip.FileHeader{Name: "a/run"}
+	script.SetMode(0o777)
+	dir, err := extract(t, &zip.FileHeader{Name: "a/"}, script)
+	if err := errors.Join(err, ExtractReadOnly(t.Context(), dir)); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]fs.FileMode{".": fs.ModeDir | 0o500, "a": fs.ModeDir | 0o500, "a/run": 0o500} {
+		path := filepath.Join(dir, SparkAlias, name)
+		if info, err := os.Lstat(path); err != nil || info.Mode() != want {
+			t.Errorf("%s: got %v, %v, want the mode %v", name, info, err, want)
+		}
+		os.Chmod(path, 0o700) // for the cleanup
+	}
+}
+
 func TestExtract_PutsEachFileIntoItsOwnDirectory(t *testing.T) {
 	var entries []*zip.FileHeader
 	for _, name := range []string{"a/", "a/1", "a/b/", "a/b/2", "a/3", "4", "c/", "c/1", "missing/5"} {

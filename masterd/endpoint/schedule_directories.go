@@ -115,10 +115,13 @@ func (d DirectoryChecker) ask(ctx context.Context, addr string, req wire.Directo
 }
 
 // directoryProblem returns what the latest scan has found wrong with a schedule's directory, or "".
-func (c scheduleChecker) directoryProblem(key model.JobKey, dir string) string {
+func (c scheduleChecker) directoryProblem(key model.JobKey, dir string, isSpark bool) string {
 	if dir == "" || c.directories == nil || !(*c.directories)[directoryRequest(c.v, key, dir)].missing {
 		return ""
 	}
-	return fmt.Sprintf("no worker can enter its directory %.200q; submit it again with --project . or --private-dir",
-		dir)
+	remedy := "--project . or --private-dir"
+	if isSpark {
+		remedy = "a --chdir that the workers share"
+	}
+	return fmt.Sprintf("no worker can enter its directory %.200q; submit it again with %s", dir, remedy)
 }

@@ -40,6 +40,7 @@ type knownObstacles struct {
 	queue   string
 	secrets map[string]string // the required ones
 	dir     string            // the working directory, or "" for a private one
+	isSpark bool
 }
 
 // scheduleChecker says what would keep the runs of schedules from starting. It is not safe for concurrent use.
@@ -102,7 +103,7 @@ func (c scheduleChecker) problems(j *model.NamedJob) []string {
 	if len(missing) > 0 {
 		problems = append(problems, "uploaded files are missing: "+listFiles(missing)+"; submit the schedule again")
 	}
-	if problem := c.directoryProblem(j.Key, known.dir); problem != "" {
+	if problem := c.directoryProblem(j.Key, known.dir, known.isSpark); problem != "" {
 		problems = append(problems, problem)
 	}
 	return append(problems, known.texts...)
@@ -126,7 +127,7 @@ func (c scheduleChecker) findObstacles(j *model.NamedJob) knownObstacles {
 	}
 	known := knownObstacles{submitIndex: j.Schedule.SubmitIndex, queue: s.Queue, secrets: s.RequiredSecrets()}
 	command, _ := s.Command.WithStoredDir() // as workers do before the cluster has feature level 2
-	known.dir = command.Dir
+	known.dir, known.isSpark = command.Dir, s.SparkSubmit
 	if err != nil {
 		known.texts = []string{err.Error()}
 	} else {

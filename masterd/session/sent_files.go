@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
@@ -17,7 +18,10 @@ func addSentFiles(executor *wire.LaunchSpec, driver *model.JobSpec) {
 		return
 	}
 	sent := sparkconf.SentFiles(&driver.ProcessSpec)
-	isNotNeeded := func(name string) bool { return !slices.Contains(sent, name) && !opensJar(executor, name) }
+	isNotNeeded := func(name string) bool {
+		extractsProject := name == projectzip.Name && executor.Command.Dir != "" // Spark's copy would be writable
+		return !slices.Contains(sent, name) && !opensJar(executor, name) && !extractsProject
+	}
 	executor.Files = slices.DeleteFunc(slices.Clone(driver.Files), func(f model.File) bool {
 		// The JVM may need a project's keytab. One in a directory would hide that directory of the project from UDFs.
 		isTopKeytab := f.IsKeytab() && path.Dir(f.Name) == "."

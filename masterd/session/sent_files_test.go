@@ -19,6 +19,7 @@ func TestAddSentFiles_PlacesFilesAndNamedJars(t *testing.T) {
 	for _, tc := range []struct {
 		spark model.SparkSpec
 		env   string
+		chdir string
 		want  string
 	}{
 		{want: "app.conf model.bin"},
@@ -28,9 +29,10 @@ func TestAddSentFiles_PlacesFilesAndNamedJars(t *testing.T) {
 		{env: "JAVA_TOOL_OPTIONS=-javaagent:agent.jar", want: "app.conf agent.jar model.bin"},
 		{env: "PYSPARK_PYTHON=env.tgz/bin/python", want: "app.conf model.bin"},
 		{env: sparkconf.StockEnv},
+		{chdir: "/shared", want: "app.conf model.bin " + projectzip.Name},
 	} {
 		executor := wire.LaunchSpec{Spark: &tc.spark}
-		executor.Command.Env = []string{tc.env}
+		executor.Command = model.Command{Env: []string{tc.env}, Dir: tc.chdir}
 		addSentFiles(&executor, driver)
 		var got []string
 		for _, f := range executor.Files {

@@ -12,6 +12,7 @@ var embedded embed.FS
 // The main classes in [Jar]. The comment of each class, in its Java file, says what it does.
 const (
 	Driver         = "io.hearthd.spark.driver.Driver"
+	ChdirExecutor  = "io.hearthd.spark.executor.ChdirExecutor"
 	ConnectServer  = "io.hearthd.spark.connect.ConnectServer"
 	HistoryUI      = "io.hearthd.spark.history.HistoryUI"
 	ShuffleService = "io.hearthd.spark.shuffle.ShuffleService"
@@ -30,6 +31,11 @@ func PythonClient() model.File {
 // PythonMain returns the script through which a cluster-mode driver runs a Python program.
 func PythonMain() model.File {
 	return model.File{Name: ".hearth-main.py", Mode: 0o600, Data: read("python/main.py")}
+}
+
+// PythonChdir returns the sitecustomize of a Spark process with --chdir, as a file for the process's own directory.
+func PythonChdir() model.File {
+	return model.File{Name: ".hearth-chdir/sitecustomize.py", Mode: 0o600, Data: read("python/chdir.py")}
 }
 
 // BytecodeScript compiles PySpark when it is run as a program, and loads the result when it is imported.

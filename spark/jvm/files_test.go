@@ -13,7 +13,7 @@ import (
 )
 
 func TestFiles_AreEmbedded(t *testing.T) {
-	for _, file := range append(StartupFiles(), PythonClient(), PythonMain()) {
+	for _, file := range append(StartupFiles(), PythonClient(), PythonChdir(), PythonMain()) {
 		if len(file.Data) == 0 {
 			t.Errorf("%s is empty", file.Name)
 		}
@@ -22,7 +22,7 @@ func TestFiles_AreEmbedded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, class := range []string{Driver, ConnectServer, HistoryUI, ShuffleService, SQLFile, Training} {
+	for _, class := range []string{Driver, ChdirExecutor, ConnectServer, HistoryUI, ShuffleService, SQLFile, Training} {
 		if _, err := fs.Stat(jar, strings.ReplaceAll(class, ".", "/")+".class"); err != nil {
 			t.Error(err)
 		}

@@ -29,3 +29,17 @@ spark.conf.get = lambda name: "UTC"
 		}
 	}
 }
+
+func TestPythonClient_RefusesAChdirThatTheJobLacks(t *testing.T) {
+	const session = "\nfrom unittest import mock\nsys.modules['pyspark'] = sys.modules['pyspark.sql'] = mock.MagicMock()\n"
+	client, _, _ := strings.Cut(string(PythonClient().Data), "\n_prefer_installed_package()")
+	for program, want := range map[string]string{
+		"connect(chdir='.')": "this job has no --chdir; submit it with --chdir .",
+		"os.environ['_HEARTH_CHDIR'] = os.getcwd(); connect(chdir='jobs')":                   "this job runs in DIR;",
+		"os.environ['_HEARTH_CHDIR'] = os.getcwd(); connect(chdir=Path('.')); print('same')": "same",
+	} {
+		if _, output, _ := runPython(t, client+session+program); !strings.Contains(output, want) {
+			t.Errorf("%s: got %q, want %q", program, output, want)
+		}
+	}
+}

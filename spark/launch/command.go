@@ -55,7 +55,7 @@ func (n Node) SecretOf(o *wire.LaunchRequest) model.Secret { return cmp.Or(o.Spa
 
 // Paths holds what the worker has prepared for one process.
 type Paths struct {
-	Dir           string // the working directory
+	Dir           string // the process's own directory, which is also its working directory without --chdir
 	LocalDirs     []string
 	TempDir       string // private to the process
 	ResourcesFile string // empty without resources
@@ -65,6 +65,8 @@ type Paths struct {
 	LogURL string
 	// Open opens a file or directory with the permissions of the process.
 	Open func(path string) (*os.File, error)
+
+	chdir string // the directory of --chdir, or ""; Process sets it
 }
 
 // Process describes an executor or a driver.
@@ -72,7 +74,7 @@ type Process struct {
 	Argv []string
 	// Env holds the variables to set on top of Installation.Env.
 	Env Env
-	// Files are to be written to the working directory.
+	// Files are to be written to Paths.Dir.
 	Files []model.File
 	// OnClassPath names the job's files in the working directory to which ClassPathDir must have links.
 	OnClassPath []string
@@ -95,11 +97,13 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	if o.Spec.Kind == model.KindDriver {
 		build, logVar = in.driver, "SPARK_DRIVER_LOG_URL_"
 	}
+	paths.chdir = o.Spec.Command.Dir
 	p, err := build(o, node, paths)
 	if err != nil {
 		return Process{}, err
 	}
 	p.Files = append(slices.Clip(p.Files), jvm.Jar(), jvm.PythonClient())
+	p.addChdir(paths)
 	p.Env["SPARK_HOME"] = in.Home
 	p.Keys = slices.Concat(p.Keys, guard.Keys(node.SecretOf(o), o.Secret), knownKeys(in.Env), knownKeys(p.Env))
 	in.nameHost(p.Env, node)
@@ -162,7 +166,11 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		return Process{}, err
 	}
 	in.setPythonPath(j, paths)
-	argv = append(append(argv, spec.MainClass), executorArgs(o, node)...)
+	mainClass := spec.MainClass
+	if paths.chdir != "" {
+		mainClass = jvm.ChdirExecutor
+	}
+	argv = append(append(argv, mainClass), executorArgs(o, node)...)
 	if node.Bind != node.Host {
 		argv = append(argv, "--bind-address", node.Bind)
 	}

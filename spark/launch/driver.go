@@ -230,9 +230,13 @@ func (in *Installation) driverCommand(
 	if err != nil {
 		return nil, err
 	}
+	args = slices.Clone(args)
+	if i := slices.Index(args, sparkconf.DriverFile); i >= 0 { // the value of --properties-file
+		args[i] = paths.own(sparkconf.DriverFile)
+	}
 	command := func(j jvmSpec, mode string) ([]string, error) {
 		java, err := in.javaCommand(j, paths)
-		main := []string{jvm.Driver, mode, sparkconf.DriverFile}
+		main := []string{jvm.Driver, mode, paths.own(sparkconf.DriverFile)}
 		return slices.Concat(java, main, args), err
 	}
 	plain := j

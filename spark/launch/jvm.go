@@ -50,6 +50,10 @@ func (j *jvmSpec) findSentFiles(spec *wire.LaunchSpec) {
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
 // the library path and heapBytesVar to j.env.
 func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
+	if j.stock && paths.chdir != "" { // through the worker's defaults, or the program's own settings
+		return nil, sparkconf.ErrStockChdir
+	}
+	j.classPath = paths.withOwnEntries(j.classPath)
 	if len(j.libraryPath) > 0 {
 		const name = "LD_LIBRARY_PATH"
 		dirs := slices.Concat(j.libraryPath, []string{j.env[name], in.Env[name]})
@@ -71,7 +75,7 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if !j.stock {
 		j.defaults = slices.Concat(j.defaults, spawnOptions(java, paths))
 	}
-	agent := j.agentOptions()
+	agent := j.agentOptions(paths)
 	argv := slices.Concat([]string{java}, agent, tempOptions(paths.TempDir), j.defaults, siteOptions)
 	if j.stock {
 		classPath := in.classPath(j.classPath, env)
@@ -96,9 +100,9 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	return slices.Concat(argv, []string{"-cp", classPath}, j.heapOptions(chosen), jitOptions(chosen), j.options), nil
 }
 
-// agentOptions load the agent from the working directory, if it has anything to do. Without authentication it has
-// nothing to guard, and must not refuse a release that it does not know.
-func (j jvmSpec) agentOptions() []string {
+// agentOptions load the agent from the process's directory, if it has anything to do. Without authentication it
+// has nothing to guard, and must not refuse a release that it does not know.
+func (j jvmSpec) agentOptions(paths Paths) []string {
 	var features []jvm.Feature
 	if j.authenticates { // also for stock Spark, because the guard protects other users too
 		features = append(features, jvm.Guard)
@@ -109,7 +113,7 @@ func (j jvmSpec) agentOptions() []string {
 	if len(features) == 0 {
 		return nil
 	}
-	return []string{jvm.AgentOption(jvm.AgentJarName, features...)}
+	return []string{jvm.AgentOption(paths.own(jvm.AgentJarName), features...)}
 }
 
 const (

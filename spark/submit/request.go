@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
@@ -147,6 +148,9 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 		}
 	}
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
+	if err := r.readChdir(&spec); err != nil {
+		return model.JobSpec{}, err
+	}
 	spec.SparkProperties, spec.Files, spec.Artifacts = props, r.Files, r.Artifacts
 	if r.own != nil {
 		MarkDefaultSecrets(&spec, r.own)
@@ -233,7 +237,7 @@ func (r Request) readSize(spec *model.JobSpec) error {
 func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty, RetriesProperty,
-		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty, sparkconf.TablesDir,
+		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty, sparkconf.TablesDir, sparkconf.Chdir,
 	}
 	if err := sparkconf.CheckTablesDir(r.Properties); err != nil {
 		return err
@@ -267,6 +271,24 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 		return fmt.Errorf("%w: %s=%.64q: must be %s or %s",
 			model.ErrInvalid, DisconnectProperty, spec.Disconnect, model.DisconnectKeep, model.DisconnectSingleton)
 	}
+	return nil
+}
+
+// readChdir sets the driver's working directory, which its executors inherit. It must follow readLabels.
+func (r Request) readChdir(spec *model.JobSpec) error {
+	dir := r.property(sparkconf.Chdir, "")
+	switch {
+	case dir == "":
+		return nil
+	case !path.IsAbs(dir) || !utf8.ValidString(dir):
+		return fmt.Errorf("%w: %s=%.64q: must be an absolute path in UTF-8, such as /shared/shop",
+			model.ErrInvalid, sparkconf.Chdir, dir)
+	case sparkconf.IsStock(r.Properties):
+		return sparkconf.ErrStockChdir
+	}
+	spec.Command.Dir = dir
+	spec.Require = model.WithCapability(spec.Require, model.CapabilitySparkChdir)
+	spec.ExecutorRequire = model.WithCapability(spec.ExecutorRequire, model.CapabilitySparkChdir)
 	return nil
 }
 

@@ -24,7 +24,14 @@ func ExtractProject(ctx context.Context, lr *wire.LaunchRequest, req *supervisor
 		return nil
 	}
 	dir := filepath.Dir(req.Stdout)
-	if err := projectzip.Extract(ctx, dir); err != nil {
+	var err error
+	if lr.Spec.UsesSpark() && lr.Spec.Command.Dir != "" {
+		err = projectzip.ExtractReadOnly(ctx, dir)
+		dir = filepath.Join(dir, projectzip.SparkAlias)
+	} else {
+		err = projectzip.Extract(ctx, dir)
+	}
+	if err != nil {
 		return fmt.Errorf("extract the project: %w", err)
 	}
 	if lr.Spec.UsesSpark() {

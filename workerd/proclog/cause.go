@@ -47,9 +47,9 @@ func (d Diagnoser) SparkCause(ref model.ExecutorRef, exitCode int) diagnose.Find
 		if err == nil || exitCode != 1 {
 			logs := JVMTails(d.Dir, rel)
 			logs.ExitMessage = readStart(d.Dir, noException, maxLineBytes)
-			return d.forMasters(ref, rel, diagnose.DriverWithoutException(logs))
+			return d.forMasters(ref, rel, d.withProjectFile(rel, diagnose.DriverWithoutException(logs)))
 		}
-		return d.forMasters(ref, rel, diagnose.Driver(JVMTails(d.Dir, rel)))
+		return d.forMasters(ref, rel, d.withProjectFile(rel, diagnose.Driver(JVMTails(d.Dir, rel))))
 	}
 	return d.forMasters(ref, rel, diagnose.Executor(JVMTails(d.Dir, rel)))
 }

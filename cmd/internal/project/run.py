@@ -11,12 +11,25 @@ REPORT = 'Traceback (most recent call last):\n  Notebook "%s", cell [%d]\n%s: %s
 PIP_INSTALL = re.compile(r"^[ \t]*[%!].*\bpip3? +install\b([^#\n]*)", re.M)
 PIN = re.compile(r"([\w.-]+)(?:\[[^]]*\])?==(\d+(?:\.\d+)*)(?![\w.])")
 
+# With --chdir, the working directory is the user's, and sent files are in these two.
+HAS_CHDIR = "_HEARTH_CHDIR" in os.environ
+OWN_DIR = os.path.dirname(os.path.abspath(__file__))
+PROJECT = os.path.join(OWN_DIR, ".hearth-project")
+
+
+def locate(name: str) -> str:
+    """Returns the path of a file that was sent, by itself or in the project. An absolute path stays as it is."""
+    if not HAS_CHDIR:
+        return name
+    path = os.path.join(OWN_DIR, name)
+    return path if os.path.exists(path) else os.path.join(PROJECT, name)
+
 
 def require_pinned_versions(path: str) -> None:
     """Exits if a cell installs a version of a library that the job has in another one. pip cannot change a job's."""
     from importlib import metadata
 
-    with open(path, encoding="utf-8") as f:
+    with open(locate(path), encoding="utf-8") as f:
         cells = [cell for cell in json.load(f).get("cells", []) if cell.get("cell_type") == "code"]
     code = "\n".join("".join(cell.get("source", "")) for cell in cells)
     for name, wanted in PIN.findall(" ".join(PIP_INSTALL.findall(code))):
@@ -62,10 +75,14 @@ def run_notebook(path):
             print_output(message)
             return super().process_message(message, cell, index)
 
-    notebook = nbformat.read(path, as_version=4)
-    directory = os.path.dirname(os.path.abspath(path))
-    with open(".hearth-notebook-dir", "wb") as f:  # for Differences.java
-        f.write(os.fsencode(directory))
+    notebook = nbformat.read(locate(path), as_version=4)
+    output = os.path.splitext(path)[0] + ".out.ipynb"
+    if HAS_CHDIR:
+        directory, output = os.getcwd(), os.path.join(OWN_DIR, os.path.basename(output))
+    else:
+        directory = os.path.dirname(os.path.abspath(path))
+        with open(".hearth-notebook-dir", "wb") as f:  # for Differences.java
+            f.write(os.fsencode(directory))
 
     client = Client(notebook, km=kernel_manager(tempfile.mkdtemp()), timeout=None, startup_timeout=600)
     try:
@@ -79,12 +96,14 @@ def run_notebook(path):
         sys.excepthook = lambda *_: print(report, file=sys.stderr)
         raise
     finally:
-        nbformat.write(notebook, os.path.splitext(path)[0] + ".out.ipynb")
+        nbformat.write(notebook, output)
 
 
 if __name__ == "__main__":
     if sys.argv[1] == "-m":
         del sys.argv[:2]
+        if HAS_CHDIR:
+            sys.path.insert(0, PROJECT if os.path.isdir(PROJECT) else os.getcwd())
         runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
     else:
         require_pinned_versions(sys.argv[1])

@@ -18,8 +18,10 @@ class HearthError(Exception):
     pass
 
 
-def connect(*, conf=None, **arguments):
+def connect(*, conf=None, chdir=None, **arguments):
     """Returns the job's own Spark session. The submission has already decided everything but conf."""
+    if chdir:
+        _require_directory(chdir)
     from pyspark.sql import SparkSession
 
     if isinstance(conf, (str, os.PathLike)):
@@ -50,6 +52,14 @@ def download(path, **arguments):
     return Path(path)
 
 
+def _require_directory(chdir: "str | os.PathLike[str]") -> None:
+    """Fails unless the job runs there. Its output would otherwise go to another directory, or end with the job."""
+    given = os.environ.get("_HEARTH_CHDIR")
+    if not given or os.path.realpath(os.path.expanduser(chdir)) != os.path.realpath(given):
+        actual = f"runs in {given}" if given else "has no --chdir"
+        raise HearthError(f"connect() asks for chdir='{chdir}', but this job {actual}; submit it with --chdir {chdir}")
+
+
 def _require_result_properties(spark, path: "str | os.PathLike[str]") -> None:
     """Fails if a file of properties, which a job does not apply, would have changed the job's results."""
     if not os.path.isfile(path):  # it was not sent
@@ -66,7 +76,7 @@ def _missing_flags(spark, arguments):
         return spark.sparkContext.getConf().get(name, "")
 
     applied = {
-        "project": "#.hearth-project" in setting("spark.archives"),
+        "project": (Path(__file__).parent.parent / ".hearth-project.zip").exists(),
         "properties-file": False,  # nothing records where a property came from
         "requirements": "VIRTUAL_ENV" in os.environ,
         "python": sys.version.startswith(str(arguments.get("python"))),

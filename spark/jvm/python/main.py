@@ -9,14 +9,17 @@ import sys
 # The time for the program's threads and exit handlers to finish after it has failed.
 GRACE_SECONDS = 10
 
-# launch.NoExceptionFile. The path is absolute, because the program may change its directory.
-NO_EXCEPTION_FILE = os.path.abspath(".hearth-no-exception")
+# The driver's own directory. The program may change its working directory, or start in another one with --chdir.
+OWN_DIR = os.path.dirname(os.path.abspath(__file__))
+
+# launch.NoExceptionFile.
+NO_EXCEPTION_FILE = os.path.join(OWN_DIR, ".hearth-no-exception")
 
 # EarlierRuns.java reads this record.
-DELETED_FILE = os.path.abspath(".hearth-deleted")
+DELETED_FILE = os.path.join(OWN_DIR, ".hearth-deleted")
 
 # The worker reports this note while the driver runs. FailedThreads.java writes it for a thread of the JVM.
-FAILED_THREAD_FILE = os.path.abspath(".hearth-failed-thread")
+FAILED_THREAD_FILE = os.path.join(OWN_DIR, ".hearth-failed-thread")
 
 
 def note_failed_threads():
@@ -42,7 +45,7 @@ def note_failed_threads():
 
 
 # CallSite.java reads this file, and relies on the interval.
-LINE_FILE = os.path.abspath(".hearth-python-line")
+LINE_FILE = os.path.join(OWN_DIR, ".hearth-python-line")
 LINE_SECONDS = 1
 
 

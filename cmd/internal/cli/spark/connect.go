@@ -174,6 +174,11 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 		if err := addSecrets(req.Properties, secrets); err != nil {
 			return err
 		}
+		if req.Properties[sparkconf.Chdir] != "" { // an empty value removes a saved one
+			if err := resolveChdir(req.Properties); err != nil {
+				return err
+			}
+		}
 		submit.HintSecrets(s, nil, req.Properties)
 		return cobra.NoArgs(cmd, args)
 	}
@@ -192,7 +197,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
 	shared := []string{
 		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
-		"packages", "queue", "spark-version", "principal", "keytab",
+		"packages", "queue", "spark-version", "principal", "keytab", "chdir",
 	}
 	for _, o := range sparkOptions() {
 		if slices.Contains(shared, o.flag) {
@@ -294,7 +299,7 @@ func addConnectProject(
 func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
-	properties := []string{"conf", "properties-file", "secret", "principal", "keytab", "ignore-saved"}
+	properties := []string{"chdir", "conf", "properties-file", "secret", "principal", "keytab", "ignore-saved"}
 	if cmd.Name() == "restart" {
 		properties = append(properties, "unset", "reset")
 	}

@@ -3,7 +3,6 @@ package spark
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -62,7 +61,7 @@ func locate(cmd *cobra.Command, location string) string {
 		return location
 	}
 	cmd.PrintErrf("hearth: %s does not exist on this host, so it must exist on the workers\n", path)
-	return "file:" + (&url.URL{Path: filepath.Clean(path)}).EscapedPath() + location[len(path):]
+	return fileURL(path) + location[len(path):]
 }
 
 var (

@@ -49,6 +49,7 @@ func sparkOptions() []sparkOption {
 		{"master", masterProperty, "spark://HOST:PORT,...; must be the chosen cluster", plainOption},
 		{"deploy-mode", deployModeProperty, "must be cluster", plainOption},
 		{"remote", remoteProperty, "not supported; use spark-submit for Spark Connect", plainOption},
+		{"chdir", sparkconf.Chdir, chdirUsage, plainOption},
 		{"driver-cores", "spark.driver.cores", "cores for the driver (default: 1)", plainOption},
 		{
 			"driver-memory", "spark.driver.memory",
@@ -147,6 +148,7 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *submit.Pro
 		cmdutil.Warnf(cmd, "%s and SPARK_REMOTE have no effect in cluster mode", remoteProperty)
 	}
 	maps.Copy(props, given)
+	ps.Add(resolveChdir(props))
 	isSparks := func(key string) bool { return strings.HasPrefix(key, "spark.") }
 	const mostNamed = 10 // a wrong file has one for each line
 	for i, key := range slices.DeleteFunc(slices.Sorted(maps.Keys(props)), isSparks) {

@@ -23,6 +23,7 @@ import (
 	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	sparksubmit "github.com/hearthd/hearth/spark/submit"
 )
 
@@ -52,9 +53,15 @@ func (f *sparkFlags) chooseResource(
 		f.useRunner(req, application, "-m", application)
 		return ""
 	}
+	inChdir := f.pathInChdir(cmd, req.Properties[sparkconf.Chdir], application)
 	switch {
 	case application == sparksubmit.NoResource:
 		req.Resource = application
+	case inChdir != "" && project.IsNotebook(application):
+		req.Resource = inChdir // for the runner, which takes no URL
+	case inChdir != "":
+		ps.Add(cmp.Or(checkRunnable(application), checkNotNested(application, f.class)))
+		req.Resource = fileURL(inChdir)
 	case f.Python.ScriptInProject != "":
 		req.Resource = "./" + f.Python.ScriptInProject
 	case project.IsNotebook(application):
@@ -78,7 +85,9 @@ func (f *sparkFlags) chooseResource(
 		return ""
 	}
 	code, err := project.CheckNotebook(f.Python.Script)
-	ps.Add(err)
+	if inChdir == "" || submit.Exists(application) { // otherwise only the workers have it
+		ps.Add(err)
+	}
 	if len(req.Args) > 0 {
 		ps.Add(fmt.Errorf("argument %q: a notebook takes none; put flags before the notebook, "+
 			"and pass values with --env", req.Args[0]))
@@ -161,7 +170,8 @@ func (f *sparkFlags) checkModule(s cmdutil.Streams, module string) error {
 		return err
 	}
 	isLocal, err := project.FindModule(".", module)
-	if isLocal && err == nil && f.Python.Requirements == "" {
+	isUnsent := isLocal && f.Python.Requirements == "" && !f.Python.HasChdir
+	if isUnsent && err == nil {
 		return fmt.Errorf("-m %s: the module is in your directory, which the job gets only with --project; run:\n  %s",
 			module, submit.CommandWith(s, "--project", "."))
 	}

@@ -74,7 +74,8 @@ equivalent, and otherwise cause a warning.
 
 APPLICATION is a Python file, a Jupyter notebook, a jar, a .sql file, or with -m a
 Python module. With --project, the job starts in a copy of that directory, and has
-its dependencies.
+its dependencies. With --chdir, it starts in a directory that the workers share, and
+an APPLICATION in that directory is not sent, unless there is also a project.
 
 A Python file, a jar and the entries of --py-files, --jars,
 --files and --archives may be local paths, which are sent to the masters
@@ -170,7 +171,7 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 // groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags",
-		"module", "class", "name", "conf", "properties-file", "spark-version", "env", "unset-env", "secret",
+		"module", "class", "name", "chdir", "conf", "properties-file", "spark-version", "env", "unset-env", "secret",
 		"principal", "keytab",
 		"driver-java-options")
 	cmdutil.GroupFlags(cmd, "Resource flags",
@@ -253,6 +254,7 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 
 // request builds the submission. The error lists all invalid flags.
 func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []string) (sparksubmit.Request, error) {
+	f.Python.HasChdir = cmd.Flags().Lookup("chdir").Value.String() != ""
 	if err := f.LoadJob(cmd, s, args[0]); err != nil {
 		return sparksubmit.Request{}, err
 	}
@@ -261,6 +263,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		MainClass: f.class, Args: args[1:], User: client.UserName(),
 		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
 	}
+	f.Python.HasChdir = req.Properties[sparkconf.Chdir] != "" // it may also come from a file
 	f.chooseWait(cmd, req.Properties)
 	env, err := submit.PassEnv(f.Env, s.Env)
 	ps.Add(err)

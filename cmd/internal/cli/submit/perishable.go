@@ -28,7 +28,7 @@ func perishable(job model.JobSpec, envFlags []string) (warnings []string) {
 		warn("every run gets today's values of --env and of Spark properties; " +
 			"pass a credential that expires with --secret, which each run reads again")
 	}
-	if job.Command.Dir != "" {
+	if job.Command.Dir != "" && !job.SparkSubmit { // a Spark job has a directory only if its user has chosen one
 		warn("every run starts in %s on a worker, and that directory is not copied; "+
 			"to keep files with the schedule, use --file instead", job.Command.Dir)
 	} else if files := unsentFiles(&job.ProcessSpec); len(files) > 0 {
@@ -63,7 +63,7 @@ func unsentFiles(p *model.ProcessSpec) (paths []string) {
 	for _, a := range p.Artifacts {
 		sent[a.Name] = true
 	}
-	if sent[projectzip.Name] { // reportLeftOut has named the files that the project lacks
+	if sent[projectzip.Name] || p.Command.Dir != "" { // reportLeftOut has named the files that a project lacks
 		return nil
 	}
 	for _, arg := range p.Command.Argv {

@@ -221,7 +221,8 @@ func (f *WorkFlags) LoadJob(cmd *cobra.Command, s cmdutil.Streams, script string
 	if err := f.Python.load(cmd, s, script); err != nil || f.Python.Archive == "" {
 		return err
 	}
-	if name, ok := f.Python.Contents.Rules.Find("."); ok && name != "." && !project.IsNotebook(script) {
+	startsAtTop := !project.IsNotebook(script) && !f.Python.HasChdir
+	if name, ok := f.Python.Contents.Rules.Find("."); ok && name != "." && startsAtTop {
 		cmdutil.Warnf(cmd,
 			"the job starts at the top of the project, not in %s, so its relative paths start there too", name)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/cmd/internal/requirements"
 	"github.com/hearthd/hearth/cmd/internal/run"
+	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -23,9 +24,6 @@ import (
 
 var (
 	missingModule = regexp.MustCompile(`No module named '?([\w.]*\w)`)
-	missingFile   = regexp.MustCompile(`(?i)no such file|not exist|not.?found|non-existent|was not sent`)
-	// pathInText matches a quoted name, or a word with a slash or an extension.
-	pathInText = regexp.MustCompile(`'[^']+'|[^\s'":]*[./][^\s'":]*[\w*]`)
 	// workerDir matches the directory of a process, part of which a job's reason may have lost. It ends as in
 	// /0/.hearth-project/, /driver-20270103062507-0003/1/, /.../1/ or /.../.
 	workerDir = regexp.MustCompile(`^.*/\.hearth-project/|^.*?(?:-\d{4,}|\.\.\.)/\d+/|^.*\.\.\./`)
@@ -37,11 +35,8 @@ func missingPaths(reason string) (paths []string) {
 		name := strings.ReplaceAll(m[1], ".", "/")
 		return []string{name, name + ".py"}
 	}
-	if !missingFile.MatchString(reason) {
-		return nil
-	}
-	for _, word := range pathInText.FindAllString(reason, -1) {
-		name := path.Clean(workerDir.ReplaceAllString(strings.Trim(word, "'"), ""))
+	for _, word := range diagnose.MissingPaths(reason) {
+		name := path.Clean(workerDir.ReplaceAllString(word, ""))
 		if !path.IsAbs(name) && name != "." {
 			paths = append(paths, name)
 		}
@@ -51,7 +46,8 @@ func missingPaths(reason string) (paths []string) {
 
 // SuggestProject follows the report of a job that has failed for the given reason.
 func (f *PythonFlags) SuggestProject(cmd *cobra.Command, s cmdutil.Streams, reason string) {
-	if !f.forJob {
+	missesOwnFile := f.HasChdir && !missingModule.MatchString(reason) // a project would not supply it
+	if !f.forJob || missesOwnFile {
 		return
 	}
 	if f.Contents == nil {

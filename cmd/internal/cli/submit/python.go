@@ -21,6 +21,8 @@ type PythonFlags struct {
 	project, Requirements, version string
 	choices                        fileChoices
 	forJob                         bool
+	// HasChdir is set before load if a Spark job runs in the directory of --chdir, and not in its project.
+	HasChdir bool
 
 	// These are set by load. Properties has only what the user has asked for, where "" overrides a default.
 	Properties map[string]string

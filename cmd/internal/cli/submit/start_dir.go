@@ -21,7 +21,7 @@ var quotedPath = regexp.MustCompile(`[(=]\s*["']([\w*][^"'\n]*)["']`)
 // than the program does here, because the job starts at the top. It finds the paths among the arguments and in the
 // script's text. A path that only the subdirectory has needs no check, because opening it fails.
 func (f *PythonFlags) CheckStartDir(script string, args []string) error {
-	if f.Contents == nil || project.IsNotebook(script) { // a notebook starts in its own directory
+	if f.Contents == nil || f.HasChdir || project.IsNotebook(script) { // a notebook starts in its own directory
 		return nil
 	}
 	top := f.Contents.Rules.Dir()

@@ -1,6 +1,6 @@
 package io.hearthd.spark.connect;
 
-import java.io.File;
+import io.hearthd.spark.Directories;
 import org.apache.spark.sql.catalyst.catalog.CreateTableEvent;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEvent;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogEventListener;
@@ -38,7 +38,7 @@ final class CatalogWatch extends AbstractFunction1<LogicalPlan, BoxedUnit>
   @Override
   public void onEvent(ExternalCatalogEvent event) {
     String kind = ConnectServer.session().conf().get("spark.sql.catalogImplementation");
-    boolean forgets = kind.equals("in-memory") || new File("metastore_db").exists();
+    boolean forgets = kind.equals("in-memory") || Directories.own("metastore_db").exists();
     if (forgets && event instanceof CreateTableEvent created) {
       SQLConf.get().setConfString("spark.hearth.shortLivedTable", created.name());
     }

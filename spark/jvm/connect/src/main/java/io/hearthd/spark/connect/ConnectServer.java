@@ -1,5 +1,6 @@
 package io.hearthd.spark.connect;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.Plugins;
 import io.hearthd.spark.Release;
 import io.hearthd.spark.StockSpark;
@@ -131,7 +132,8 @@ public final class ConnectServer {
     spark = builder.getOrCreate();
     // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
     spark.sessionState();
-    if (project.length > 1) { // as on the laptop, relative paths start beside the notebook
+    // As on the laptop, relative paths start beside the notebook.
+    if (project.length > 1 && !Directories.hasChdir()) {
       Path directory = new Path(new File(project[1]).getAbsolutePath());
       FileSystem.getLocal(context.hadoopConfiguration()).setWorkingDirectory(directory);
     }

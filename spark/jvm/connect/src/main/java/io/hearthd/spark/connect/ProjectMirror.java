@@ -1,5 +1,6 @@
 package io.hearthd.spark.connect;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.files.Fetches;
 import io.hearthd.spark.files.Notebooks;
 import io.hearthd.spark.files.Project;
@@ -21,7 +22,8 @@ import org.apache.spark.SparkFiles;
 
 /**
  * Keeps a copy of the notebook's project in the working directory of its Spark Connect server,
- * where Spark resolves relative paths and runs foreachBatch functions. Files go only this way.
+ * where Spark resolves relative paths and runs foreachBatch functions. Files go only this way. With
+ * --chdir, the copy is in the server's own directory, and serves only to import modules.
  *
  * <p>It copies what has changed on the user's machine, and nothing else. So what Spark has written
  * stays, whichever notebook connects. It copies nothing while the user has changed a dataset of
@@ -99,7 +101,7 @@ final class ProjectMirror {
     } else if (isOnDisk(path, description)) {
       Project.markEqual(path);
       if (description != null) {
-        copies.put(path, new File(path).lastModified());
+        copies.put(path, Directories.own(path).lastModified());
       }
     } else {
       Project.markChanged(path, version);
@@ -108,7 +110,7 @@ final class ProjectMirror {
 
   /** Reports whether the server has this version, as it does after a download or a mere touch. */
   private static boolean isOnDisk(String path, String description) throws IOException {
-    File file = new File(path);
+    File file = Directories.own(path);
     if (description == null) {
       return !file.exists();
     }
@@ -160,7 +162,7 @@ final class ProjectMirror {
     }
     // A download reads this list.
     Files.write(
-        Files.createDirectories(new File(".hearth").toPath()).resolve("left-out"),
+        Files.createDirectories(Directories.own(".hearth").toPath()).resolve("left-out"),
         Project.leftOutFiles());
     return conflicts;
   }
@@ -169,7 +171,7 @@ final class ProjectMirror {
   private static Set<String> changedDatasets() {
     Set<String> datasets = new TreeSet<>();
     for (String path : Project.pendingChanges()) {
-      for (String file : new File(path).isDirectory() ? filesAt(path) : Set.of(path)) {
+      for (String file : Directories.own(path).isDirectory() ? filesAt(path) : Set.of(path)) {
         String dataset = Project.isWatched() ? Project.datasetOf(file) : markedDatasetOf(file);
         if (dataset != null && Project.belongsTo(file, dataset)) {
           datasets.add(dataset);
@@ -182,7 +184,7 @@ final class ProjectMirror {
   /** Reports whether the user has had all of a dataset, for example after a download. */
   private static boolean hasOnlyCopies(String dataset) {
     for (String file : filesAt(dataset)) {
-      boolean isCopy = copies.getOrDefault(file, -1L) == new File(file).lastModified();
+      boolean isCopy = copies.getOrDefault(file, -1L) == Directories.own(file).lastModified();
       if (!isCopy && Project.belongsTo(file, dataset)) {
         return false;
       }
@@ -205,7 +207,8 @@ final class ProjectMirror {
   /** Returns the directory above a path that has the marker of a committed dataset, or null. */
   private static String markedDatasetOf(String path) {
     for (File dir = new File(path).getParentFile(); dir != null; dir = dir.getParentFile()) {
-      if (new File(dir, "_SUCCESS").exists() || new File(dir, "_delta_log").exists()) {
+      if (Directories.own(dir + "/_SUCCESS").exists()
+          || Directories.own(dir + "/_delta_log").exists()) {
         return dir.getPath();
       }
     }
@@ -222,8 +225,8 @@ final class ProjectMirror {
     for (String path : changes) {
       boolean wasSent = new File(source, path).isFile();
       if (wasSent) {
-        replace(new File(path).getAbsoluteFile(), new File(source, path));
-        copies.put(path, new File(path).lastModified());
+        replace(Directories.own(path), new File(source, path));
+        copies.put(path, Directories.own(path).lastModified());
       }
       Project.setLeftOut(path, !wasSent && described.containsKey(path));
     }
@@ -231,11 +234,11 @@ final class ProjectMirror {
     Project.markCopied(version);
     for (String path : described.keySet()) {
       if (path.endsWith("/")) {
-        copyDirectory(new File(path));
+        copyDirectory(new File(path).getPath());
       }
     }
-    if (!new File(ARCHIVE).exists()) { // PYTHONPATH leads through it
-      Files.createSymbolicLink(new File(ARCHIVE).toPath(), new File(".").toPath());
+    if (!Directories.own(ARCHIVE).exists()) { // PYTHONPATH leads through it
+      Files.createSymbolicLink(Directories.own(ARCHIVE).toPath(), new File(".").toPath());
     }
     if (!changes.isEmpty()) {
       ConnectServer.refreshCaches();
@@ -243,8 +246,8 @@ final class ProjectMirror {
   }
 
   /** Spark unpacks no empty directory. One that an overwrite has removed must not come back. */
-  private static void copyDirectory(File dir) {
-    String name = dir.getPath();
+  private static void copyDirectory(String name) {
+    File dir = Directories.own(name);
     if (Project.datasetOf(name) == null && !Project.isMissing(name)) {
       dir.mkdirs();
       copies.put(name + "/", dir.lastModified());
@@ -255,14 +258,14 @@ final class ProjectMirror {
   private static void delete(String path) {
     copies.remove(path);
     File file = new File(path);
-    while (file != null && file.delete()) {
+    while (file != null && Directories.own(file.getPath()).delete()) {
       file = file.getParentFile();
     }
   }
 
   /** Renames a copy, so that another notebook's query never reads half of a file. */
   private static void replace(File target, File source) throws IOException {
-    File copy = new File(ARCHIVE + ".tmp");
+    File copy = Directories.own(ARCHIVE + ".tmp");
     Files.copy(source.toPath(), copy.toPath(), StandardCopyOption.REPLACE_EXISTING);
     FileUtils.forceMkdirParent(target);
     if (target.isDirectory()) {
@@ -274,7 +277,7 @@ final class ProjectMirror {
   /** Returns the files on the server's disk that are at or below a name. */
   private static Set<String> filesAt(String name) {
     Set<String> files = new TreeSet<>();
-    File file = new File(name);
+    File file = Directories.own(name);
     if (file.isFile()) {
       files.add(name);
     } else if (file.isDirectory() && !Files.isSymbolicLink(file.toPath())) {

@@ -1,5 +1,6 @@
 package io.hearthd.spark.connect;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.files.Project;
 import java.io.File;
 import java.nio.file.Files;
@@ -28,7 +29,9 @@ final class ProjectOutput {
 
   /** Returns datasets, and the files that belong to none. */
   Set<String> find() {
-    search("");
+    if (!Directories.hasChdir()) { // that directory is the user's, and has nothing to download
+      search("");
+    }
     return found;
   }
 

@@ -1,5 +1,6 @@
 package io.hearthd.spark.driver;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.HearthPlugin;
 import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.files.Fetches;
@@ -23,8 +24,8 @@ import scala.Tuple4;
  * directory, the application reads the deploy mode "cluster", and it adds Hearth's plugin.
  */
 final class ClusterSubmit extends SparkSubmit {
-  /** Holds the downloads that must not appear in the working directory. */
-  static final String DOWNLOADS = ".hearth-downloads";
+  /** Holds the downloads that must not appear among the job's files. */
+  static final File DOWNLOADS = Directories.own(".hearth-downloads");
 
   @Override
   @SuppressWarnings({"rawtypes", "unchecked"}) // the type arguments include Scala's Seq
@@ -48,8 +49,8 @@ final class ClusterSubmit extends SparkSubmit {
       conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
     }
     SentFiles.addPlugin(conf);
-    File project = new File(".hearth-project.zip"); // see package projectzip
-    if (project.exists()) {
+    File project = Directories.own(".hearth-project.zip"); // see package projectzip
+    if (project.exists() && !Directories.hasChdir()) { // otherwise workers extract it for executors
       String own = conf.get("spark.archives", "");
       conf.set("spark.archives", project.toURI() + "#.hearth-project," + own);
     }
@@ -66,8 +67,8 @@ final class ClusterSubmit extends SparkSubmit {
   }
 
   /**
-   * Copies the application's jar to the working directory and unpacks the archives there, unless
-   * that is done.
+   * Copies the application's jar to the driver's own directory and unpacks the archives there,
+   * unless that is done.
    */
   static void prepareDirectory(SparkSubmitArguments args) {
     SparkConf conf = args.toSparkConf(Option.empty());
@@ -79,7 +80,7 @@ final class ClusterSubmit extends SparkSubmit {
     try {
       if (!args.isPython() && !args.isR() && !location.equals("spark-internal")) {
         args.primaryResource_$eq(
-            fetch(Utils.resolveURI(location), new File(""), conf).toURI().toString());
+            fetch(Utils.resolveURI(location), Directories.OWN, conf).toURI().toString());
       }
       if (args.archives() == null || args.archives().isEmpty()) {
         return;
@@ -89,7 +90,7 @@ final class ClusterSubmit extends SparkSubmit {
           DependencyUtils.resolveGlobPaths(location, Shims.storage().hadoopConf(conf)).split(",");
       for (int i = 0; i < archives.length; i++) {
         location = archives[i];
-        archives[i] = unpack(location, new File(DOWNLOADS + "/" + i), conf);
+        archives[i] = unpack(location, new File(DOWNLOADS, String.valueOf(i)), conf);
       }
       args.archives_$eq(String.join(",", archives));
     } catch (Exception e) {
@@ -110,7 +111,11 @@ final class ClusterSubmit extends SparkSubmit {
   private static String unpack(String location, File downloads, SparkConf conf) throws IOException {
     URI uri = Utils.resolveURI(location);
     String name = new File(uri.getPath()).getName();
-    File target = new File(uri.getFragment() == null ? name : uri.getFragment()).getAbsoluteFile();
+    File target =
+        Directories.OWN
+            .toPath()
+            .resolve(uri.getFragment() == null ? name : uri.getFragment())
+            .toFile();
     File source = new File(uri.getPath()).getAbsoluteFile();
     if (isLocal(uri) && source.getCanonicalFile().equals(target.getCanonicalFile())) {
       // The archive came with the submission, and its directory needs its name.

@@ -2,6 +2,7 @@ package io.hearthd.spark.driver;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -167,7 +168,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
 
   /** In Jupyter, Spark resolves relative paths in the notebook's directory. */
   private void followNotebook() {
-    File record = new File(".hearth-notebook-dir");
+    File record = Directories.own(".hearth-notebook-dir");
     try {
       if (record.exists()) {
         Path directory = new Path(new String(Files.readAllBytes(record.toPath()), UTF_8));
@@ -188,7 +189,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
     }
     String catalog = context.conf().get("spark.sql.catalogImplementation", "in-memory");
     File embedded = new File(System.getProperty(SqlFile.DERBY_HOME, "."), "metastore_db");
-    if (catalog.equals("in-memory") || embedded.exists()) {
+    if (catalog.equals("in-memory") || (embedded.exists() && !Directories.hasChdir())) {
       warn(
           "the program has saved a table in a catalog that ends with this job, so no other job or"
               + " notebook will find it; for lasting tables, see"

@@ -2,6 +2,7 @@ package io.hearthd.spark.driver;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.TestedSeries;
 import io.hearthd.spark.shim.Shims;
@@ -10,6 +11,7 @@ import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.Reader;
+import java.nio.file.Files;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -22,11 +24,15 @@ public final class Driver {
 
   /**
    * The arguments are "prepare" or "run", the properties file, and the arguments of spark-submit.
-   * "prepare" only fills the working directory, for a JVM that needs the files on its class path.
+   * "prepare" only fills the driver's directory, for a JVM that needs the files on its class path.
    */
   public static void main(String[] args) throws IOException {
     Properties properties = load(args[1]);
     SentFiles.takeMisread(properties);
+    SentFiles.locate(properties);
+    if (Directories.hasChdir()) {
+      recordWorkingDirectory();
+    }
     String[] submitArgs = withProperties(properties, Arrays.asList(args).subList(2, args.length));
     chooseIvyHome();
     requireShims();
@@ -60,6 +66,12 @@ public final class Driver {
     } finally {
       System.exit(1);
     }
+  }
+
+  /** Lets package proclog recognize a relative path in an error, which Spark has made absolute. */
+  private static void recordWorkingDirectory() throws IOException {
+    byte[] path = System.getProperty("user.dir").getBytes(UTF_8);
+    Files.write(Directories.own(".hearth-working-dir").toPath(), path);
   }
 
   private static void requireShims() {

@@ -2,6 +2,7 @@ package io.hearthd.spark.driver;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
@@ -25,7 +26,7 @@ import org.apache.spark.sql.streaming.StreamingQueryListener.QueryTerminatedEven
  * recover.
  */
 public final class FailedParts extends SparkListener implements DriverPlugin {
-  private static final File FILE = new File(".hearth-failed-part");
+  private static final File FILE = Directories.own(".hearth-failed-part");
   private static final int MAX_FAILURES = 100;
   private static final int MAX_ERROR_CHARS = 32 << 10;
 

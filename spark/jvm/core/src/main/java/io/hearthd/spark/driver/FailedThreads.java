@@ -1,5 +1,6 @@
 package io.hearthd.spark.driver;
 
+import io.hearthd.spark.Directories;
 import java.io.IOException;
 import java.io.PrintWriter;
 
@@ -25,7 +26,7 @@ final class FailedThreads implements Thread.UncaughtExceptionHandler {
     if (thread.isDaemon()) { // such as those of Spark's pools, which replace them
       return;
     }
-    try (PrintWriter out = new PrintWriter(".hearth-failed-thread", "UTF-8")) {
+    try (PrintWriter out = new PrintWriter(Directories.own(".hearth-failed-thread"), "UTF-8")) {
       out.println("the thread " + thread.getName() + " has died");
       error.printStackTrace(out);
     } catch (IOException e) { // such as a full disk; the log still has the error

@@ -2,6 +2,7 @@ package io.hearthd.spark.driver;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
@@ -30,7 +31,7 @@ import scala.Option;
  * figures come from Spark's public API, so they do not depend on Release.
  */
 public final class Progress extends TimerTask implements DriverPlugin {
-  private static final File FILE = new File(".hearth-progress");
+  private static final File FILE = Directories.own(".hearth-progress");
   private static final long INTERVAL_MS = 1000L;
 
   private final LastBatch lastBatch = new LastBatch();

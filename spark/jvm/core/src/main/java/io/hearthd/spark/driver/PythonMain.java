@@ -1,5 +1,6 @@
 package io.hearthd.spark.driver;
 
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -9,7 +10,7 @@ import org.apache.spark.deploy.PythonRunner;
 /** Runs a Python program through Hearth's script, which ends it after a failure. */
 public final class PythonMain {
   /** The worker writes the script, except for stock Spark. */
-  private static final File SCRIPT = new File(".hearth-main.py");
+  private static final File SCRIPT = Directories.own(".hearth-main.py");
 
   private PythonMain() {}
 

@@ -1,7 +1,7 @@
 package io.hearthd.spark.driver;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.Plugins;
-import java.io.File;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -25,18 +25,41 @@ import org.apache.spark.api.plugin.SparkPlugin;
 public final class SentFiles implements SparkPlugin {
   private static final String PROPERTY = "spark.files";
 
+  private static final String[] LISTS = {
+    PROPERTY, "spark.jars", "spark.archives", "spark.submit.pyFiles"
+  };
+
   private static final Pattern MISREAD = Pattern.compile("[,#:*?\\[\\]{}\\\\]");
 
   /** The URIs that takeMisread has removed from the property. */
   private static final List<String> TAKEN = new CopyOnWriteArrayList<>();
 
-  /** Returns the URI of a sent file whose name SparkSubmit would misread, or else location. */
+  /**
+   * Returns the URI of a sent file whose name SparkSubmit would misread, or that is not in the
+   * working directory. It returns any other location unchanged.
+   */
   static String protect(String location) {
-    File file = new File(location);
-    if (location.startsWith("./") && MISREAD.matcher(location).find() && file.isFile()) {
-      return file.toPath().toAbsolutePath().normalize().toFile().toURI().toString();
+    boolean needsUri = MISREAD.matcher(location).find() || Directories.hasChdir();
+    if (!location.startsWith("./") || !needsUri || !Directories.sent(location).isFile()) {
+      return location;
     }
-    return location;
+    return Directories.sent(location).toPath().normalize().toFile().toURI().toString();
+  }
+
+  /** With --chdir, makes the lists of files name those that were sent. It follows takeMisread. */
+  static void locate(Properties properties) {
+    for (String list : LISTS) {
+      if (!Directories.hasChdir() || !properties.containsKey(list)) {
+        continue;
+      }
+      List<String> entries = new ArrayList<>();
+      for (String entry : properties.getProperty(list).split(",")) {
+        String[] pathAndAlias = entry.split("#", 2);
+        pathAndAlias[0] = protect(pathAndAlias[0]);
+        entries.add(String.join("#", pathAndAlias));
+      }
+      properties.setProperty(list, String.join(",", entries));
+    }
   }
 
   /** Removes such files from spark.files. sparkconf.SentEntry has written its entries. */
@@ -44,8 +67,8 @@ public final class SentFiles implements SparkPlugin {
     List<String> kept = new ArrayList<>();
     for (String entry : properties.getProperty(PROPERTY, "").split(",")) {
       String name =
-          new File(entry).exists() ? entry : entry.replace("%2C", ",").replace("%23", "#");
-      String location = protect(name);
+          Directories.sent(entry).exists() ? entry : entry.replace("%2C", ",").replace("%23", "#");
+      String location = MISREAD.matcher(name).find() ? protect(name) : name;
       if (location.equals(name)) {
         kept.add(entry);
       } else {

@@ -3,6 +3,7 @@ package io.hearthd.spark.driver;
 import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.StockSpark;
 import io.hearthd.spark.shim.Shims;
 import java.io.CharConversionException;
@@ -46,9 +47,12 @@ public final class SqlFile {
         options.set(i, prepare(options.get(i), conf, check).toString());
       }
     }
-    // Otherwise the job would report Derby's files as its output.
+    // Otherwise the job would report Derby's files as its output. With --chdir the tables last, so
+    // their catalog must last too.
     boolean usesOwnDerby =
-        System.getProperty(DERBY_HOME) != null || new File("metastore_db").exists();
+        System.getProperty(DERBY_HOME) != null
+            || Directories.hasChdir()
+            || new File("metastore_db").exists();
     if (!usesOwnDerby && !StockSpark.isChosen(conf)) {
       System.setProperty(DERBY_HOME, System.getProperty("java.io.tmpdir"));
     }

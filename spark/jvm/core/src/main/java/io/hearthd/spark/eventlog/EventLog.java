@@ -1,5 +1,6 @@
 package io.hearthd.spark.eventlog;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.internal.Reflection;
 import java.io.File;
 import java.util.Collections;
@@ -21,7 +22,7 @@ public final class EventLog implements DriverPlugin {
   private static final String ROLLING = "spark.eventLog.rolling.enabled";
   private static final String FILE_SIZE = "spark.eventLog.rolling.maxFileSize";
   private static final String COMPRESS = "spark.eventLog.compress";
-  static final File DIR = new File(".hearth-events");
+  static final File DIR = Directories.own(".hearth-events");
 
   /** Bounds the files in DIR. It is 0 unless the worker has prepared DIR. Only tests change it. */
   public static volatile long limitBytes =

@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.io.IOException;
 import java.net.URI;
@@ -37,7 +38,7 @@ final class AddedFiles {
         continue;
       }
       String name = new File(URI.create(entry).getPath()).getName();
-      if (!name.startsWith(".hearth") && new File(name).isFile()) {
+      if (!name.startsWith(".hearth") && Directories.own(name).isFile()) {
         unchangedAt.put(name, null);
       }
     }
@@ -50,7 +51,7 @@ final class AddedFiles {
   /** Returns the names of the files that the driver has rewritten. */
   synchronized String[] changed() throws IOException {
     for (Map.Entry<String, Object> entry : unchangedAt.entrySet()) {
-      File file = new File(entry.getKey());
+      File file = Directories.own(entry.getKey());
       if (changed.contains(entry.getKey()) || !file.isFile()) {
         continue;
       }

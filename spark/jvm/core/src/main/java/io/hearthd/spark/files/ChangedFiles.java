@@ -1,6 +1,7 @@
 package io.hearthd.spark.files;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
@@ -25,7 +26,7 @@ import org.apache.commons.io.FileUtils;
  * passes the response to changes.py.
  */
 final class ChangedFiles {
-  static final File ARCHIVE = new File(".hearth-project.zip");
+  static final File ARCHIVE = Directories.own(".hearth-project.zip");
 
   private final long sinceMs;
   private final Map<String, ZipEntry> sent = new HashMap<>();

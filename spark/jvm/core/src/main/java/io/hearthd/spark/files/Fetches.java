@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
@@ -20,7 +21,7 @@ public final class Fetches {
   }
 
   private static void append(String line) {
-    try (FileOutputStream out = new FileOutputStream(".hearth-fetches", true)) {
+    try (FileOutputStream out = new FileOutputStream(Directories.own(".hearth-fetches"), true)) {
       out.write(line.getBytes(StandardCharsets.UTF_8));
     } catch (IOException e) { // the disk is full, which the fetch will report
     }

@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.internal.Reflection;
 import java.io.ByteArrayOutputStream;
 import java.io.EOFException;
@@ -145,7 +146,8 @@ public final class FileClient implements ExecutorPlugin {
     if (!absolute.startsWith(ownDir)) {
       return disks != null && disks.isForwarded(absolute) ? absolute : null;
     }
-    if (driverDir == null && sharedDir == null) { // client mode
+    boolean isClientMode = driverDir == null && sharedDir == null;
+    if (isClientMode || Directories.hasChdir()) { // then no relative path has led here
       return null;
     }
     String name = absolute.substring(ownDir.length());

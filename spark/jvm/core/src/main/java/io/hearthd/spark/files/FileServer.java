@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.Plugins;
 import java.io.File;
 import java.io.FileNotFoundException;
@@ -38,8 +39,8 @@ public final class FileServer implements DriverPlugin {
   /** The most data in one message. Spark's heartbeats share the connection. */
   static final int MAX_CHUNK = 1 << 20;
 
-  /** This process's working directory. */
-  static final File DIR = new File("").getAbsoluteFile();
+  /** The directory that ends with the job. Without --chdir, it is also the working directory. */
+  static final File DIR = Directories.PROJECT;
 
   private SparkContext context;
   private RawLocalFileSystem hadoop;
@@ -62,7 +63,7 @@ public final class FileServer implements DriverPlugin {
     guardProject();
     Map<String, String> forExecutors = new HashMap<>();
     forExecutors.put("dir", DIR.getPath());
-    if (ChangedFiles.ARCHIVE.exists()) {
+    if (ChangedFiles.ARCHIVE.exists() && !Directories.hasChdir()) { // otherwise it is read-only
       forExecutors.put("project", "true");
     }
     added = new AddedFiles(System.getProperty("spark.files", ""));
@@ -79,7 +80,7 @@ public final class FileServer implements DriverPlugin {
       DriverFileSystem.install(context.hadoopConfiguration(), ProjectFileSystem.class);
     } catch (IOException e) {
       boolean isNotebook = context.conf().contains("spark.hearth.connect.project");
-      if (isNotebook || new File(".hearth/left-out").length() > 0L) {
+      if (isNotebook || new File(DIR, ".hearth/left-out").length() > 0L) {
         System.err.println(
             "WARNING: Hearth: Spark will not notice if a glob or an RDD lacks files that were not sent: "
                 + e.getMessage());

@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOError;
@@ -70,7 +71,7 @@ public final class Project {
 
   /** Reads a job's list of left-out files. A program may start several contexts. */
   static synchronized void start(SparkContext newContext) throws IOException {
-    File list = new File(".hearth/left-out");
+    File list = new File(FileServer.DIR, ".hearth/left-out");
     if (context == null && list.exists()) {
       for (String line : Files.readAllLines(list.toPath())) {
         if (!line.isEmpty() && !line.endsWith("/")) {
@@ -322,7 +323,7 @@ public final class Project {
     if (line.contains("\n")) {
       return; // a download treats it as separate files
     }
-    try (FileOutputStream out = new FileOutputStream(DATASETS_FILE, true)) {
+    try (FileOutputStream out = new FileOutputStream(Directories.own(DATASETS_FILE), true)) {
       out.write((line + "\n").getBytes(StandardCharsets.UTF_8));
     }
   }

@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.Plugins;
 import java.io.File;
 import java.io.IOException;
@@ -193,7 +194,7 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
         + ", which "
         + executor
         + " does not share with its driver; use "
-        + (clusterMode ? "a relative path, or " : "")
+        + (clusterMode && !Directories.hasChdir() ? "a relative path, or " : "")
         + "storage that all hosts share, such as S3, HDFS or NFS";
   }
 

@@ -2,9 +2,9 @@ package io.hearthd.spark.stages;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.hearthd.spark.Directories;
 import java.io.IOException;
 import java.nio.file.Files;
-import java.nio.file.Paths;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -33,7 +33,9 @@ final class CallSite {
   /** Returns the line at which the Python program is waiting now, or "". */
   static String ofPython() {
     try {
-      return lineIn("call at " + new String(Files.readAllBytes(Paths.get(PYTHON_LINE)), UTF_8));
+      return lineIn(
+          "call at "
+              + new String(Files.readAllBytes(Directories.own(PYTHON_LINE).toPath()), UTF_8));
     } catch (IOException e) { // it is not a Python program
       return "";
     }

@@ -1,7 +1,7 @@
 package io.hearthd.spark.stages;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.shim.Shims;
-import java.io.File;
 import java.io.IOException;
 import java.util.Collections;
 import java.util.HashMap;
@@ -37,7 +37,7 @@ import org.apache.spark.storage.RDDInfo;
  */
 public final class StageListener extends SparkListener implements DriverPlugin {
   /** It is static, because a program may create several contexts in turn. */
-  private static final Summary SUMMARY = new Summary(new File(".hearth-stages"));
+  private static final Summary SUMMARY = new Summary(Directories.own(".hearth-stages"));
 
   /** Shorter stages are too short for any note, and so they cause no I/O. */
   private static final long MIN_BUSY_MS = 5000L;

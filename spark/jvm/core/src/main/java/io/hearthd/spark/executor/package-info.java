@@ -1,0 +1,2 @@
+/** Starts the executors of a job with --chdir. */
+package io.hearthd.spark.executor;
