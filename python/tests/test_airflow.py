@@ -47,3 +47,9 @@ def test_a_new_job_replaces_that_of_a_lost_try(airflow, script):
     job = airflow.HearthSparkOperator(application=script)._submit(retry(run_id="cleared"))
     assert job.info()["replace"]
     job.kill()
+
+
+def test_the_job_gets_the_directory(airflow, script, tmp_path):
+    job = airflow.HearthSparkOperator(application=script, chdir=tmp_path)._submit(retry(run_id="chdir"))
+    assert job._cluster.call("job show", "--submission", job.id)["dir"] == str(tmp_path)
+    job.kill()

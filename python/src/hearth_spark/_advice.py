@@ -11,10 +11,12 @@ MISSING_FILE = re.compile(r"Path does not exist: file:(.+?)\. SQLSTATE|FileNotFo
 FILE_ERROR = r"(?:file:/{0,2}|\[Errno \d+\] [\w -]+: '|cannot write to )"
 
 
-def remedy(message: str, project: Path | None) -> str:
+def remedy(message: str, project: Path | None, chdir: str | None = None) -> str:
     """Returns advice for an error about a module or a file that only this machine has, or else an empty string."""
     if match := MISSING_MODULE.search(message):
         return _for_module(match[1], project)
+    if chdir:  # no project would supply a file
+        return f"relative paths start in {chdir} on the workers" if MISSING_FILE.search(message) else ""
     if advice := project and _for_absolute_path(message, project):
         return advice
     if match := MISSING_FILE.search(message):

@@ -41,6 +41,7 @@ class Request:
     flags: tuple[str, ...]
     project: Path | None
     python: str | None
+    chdir: str | None = None
 
 
 _lock = threading.RLock()
@@ -51,6 +52,7 @@ _has_other_python: dict[Request, bool] = {}
 
 def connect(
     *,
+    chdir: StrPath | None = None,
     project: StrPath | None = None,
     include: Sequence[StrPath] | StrPath = (),
     exclude: Sequence[StrPath] | StrPath = (),
@@ -71,6 +73,8 @@ def connect(
     A process has one session. That session and its streaming queries end when it is replaced, or when Python exits.
 
     Args:
+        chdir: A directory on storage that the workers share. Spark's and your UDFs' relative paths start there, and
+            what they write there lasts. With `"."`, your Python and Spark see each other's files.
         project: A directory whose modules, files and dependencies your queries and UDFs use. The server gets a copy,
             and what Spark writes there stays on the cluster until you `download` it. If the current directory lies
             within the project, Spark's relative paths start there, so each such directory gets its own server.
@@ -114,7 +118,9 @@ def connect(
     flags = _cli.flags(project=with_extras, requirements=requirements and _absolute(requirements), queue=queue)
     flags += _cli.flags(conf=conf) if isinstance(conf, Mapping) else _cli.flags(properties_file=_absolute(conf))
     flags += _cli.secret_flags(secrets) + _cli.path_flags(include=include, exclude=exclude)
-    spark = _connect(Request(chosen, tuple(flags), directory, python), restart)
+    # Links stay, because the workers may have only the link's path.
+    shared = str(Path(chdir).expanduser().absolute()) if chdir else None
+    spark = _connect(Request(chosen, tuple(flags), directory, python, shared), restart)
     if directory:
         warn_about_imported_edits(directory)
     return spark
@@ -134,7 +140,8 @@ def download(path: StrPath, *, out: StrPath | None = None, force: bool = False, 
         The path of the local copy.
 
     Raises:
-        HearthError: There is no session, Spark has written nothing there, or `out` has a different dataset.
+        HearthError: There is no session, it has `chdir`, Spark has written nothing there, or `out` has a different
+            dataset.
 
     Example:
         ```python
@@ -145,6 +152,8 @@ def download(path: StrPath, *, out: StrPath | None = None, force: bool = False, 
     session = _current
     if session is None:
         raise HearthError("this process has no session: call connect() first, or get_job(ID).download(path)")
+    if session.chdir:
+        raise HearthError(f"there is nothing to download, because Spark writes directly to {Path(session.chdir, path)}")
     name = os.path.normpath(session.start / path)
     server = Job(session.server["job"], _cluster=session.cluster)
     return server.download(name, out=out, force=force, max_size=max_size) / name
@@ -175,7 +184,7 @@ def _get_or_connect(request: Request) -> SparkSession:
 
 def _start_server(request: Request, archive: Path, command: str, *more: str) -> Any:
     """Returns the server of a request, and packs its project into archive."""
-    flags = _cli.flags(python=request.python, project_archive=request.project and archive)
+    flags = _cli.flags(python=request.python, chdir=request.chdir, project_archive=request.project and archive)
     return request.cluster.call("spark connect " + command, "--ignore-saved", *request.flags, *flags, *more)
 
 
@@ -201,7 +210,7 @@ def _open(request: Request, restart: bool) -> Session:
         from ._session import Session
 
         redirect_get_or_create(functools.partial(_get_or_connect, request))
-        _current = Session(request.cluster, server, request.project, archive)
+        _current = Session(request.cluster, server, request.project, archive, request.chdir)
         warn_about_other_versions(server["connection"].get("libraries", []))
     return _current
 

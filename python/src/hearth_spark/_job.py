@@ -131,6 +131,7 @@ def submit(
     *,
     name: str | None = None,
     module: bool = False,
+    chdir: StrPath | None = None,
     project: StrPath | None = None,
     include: Sequence[StrPath] = (),
     exclude: Sequence[StrPath] = (),
@@ -154,6 +155,8 @@ def submit(
         args: The application's arguments, which are converted with `str`.
         name: The job's name. The default is the file's name.
         module: Whether `application` is a module, as for `python -m`.
+        chdir: A directory on storage that the workers share. The job runs there, and what it writes there lasts.
+            With `project`, code comes from the project, and only relative paths mean this directory.
         project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
         include: Files or directories of the project to send although they are ignored or large.
         exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
@@ -193,6 +196,7 @@ def submit(
         detach=True,
         name=name,
         module=module or None,
+        chdir=chdir and Path(chdir).expanduser(),
         project=project,
         requirements=requirements,
         python=python,

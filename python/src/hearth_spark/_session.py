@@ -85,7 +85,9 @@ class MastersChannelBuilder(ChannelBuilder):
 class Session:
     """A SparkSession, with its cluster, its server and its version of the project."""
 
-    def __init__(self, cluster: Cluster, server: dict[str, Any], project: Path | None, archive: Path) -> None:
+    def __init__(
+        self, cluster: Cluster, server: dict[str, Any], project: Path | None, archive: Path, chdir: str | None
+    ) -> None:
         if not is_remote():
             # Without this, the functions of a full PySpark look for a local JVM. Its own builder sets it too.
             os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
@@ -93,6 +95,7 @@ class Session:
             os.environ.setdefault("SPARK_CONNECT_PROGRESS_BAR_ENABLED", "1")
         self.cluster = cluster
         self.server = server
+        self.chdir = chdir
         self.project = Project(project, archive) if project else None
         # The server starts relative paths in the current directory, if that is part of the project.
         self.start = Path()
@@ -270,7 +273,7 @@ class Session:
             message = error._message
             if "SESSION_CHANGED" in message:  # PySpark may swallow this, and then only says NO_ACTIVE_SESSION
                 log.warning("%s", message.partition("SESSION_CHANGED] ")[2] or message)
-            advice = remedy(message, self.project.directory if self.project else None)
+            advice = remedy(message, self.project.directory if self.project else None, self.chdir)
             if advice not in message:
                 error._message = f"{message}\nhearth: {advice}"
             raise

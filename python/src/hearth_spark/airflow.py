@@ -29,6 +29,8 @@ class HearthSparkOperator(BaseOperator):
         application: A Python file or jar on Airflow's worker, or a URL that Hearth's workers can read.
         args: The application's arguments.
         module: Whether `application` is a module, as for `python -m`.
+        chdir: A directory on storage that the workers share. The job runs there, and what it writes there lasts.
+            With `project`, code comes from the project, and only relative paths mean this directory.
         project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
         include: Files or directories of the project to send although they are ignored or large.
         exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
@@ -53,6 +55,7 @@ class HearthSparkOperator(BaseOperator):
     template_fields = (
         "application",
         "args",
+        "chdir",
         "project",
         "include",
         "exclude",
@@ -73,6 +76,7 @@ class HearthSparkOperator(BaseOperator):
         application: StrPath,
         args: Sequence[object] = (),
         module: bool = False,
+        chdir: StrPath | None = None,
         project: StrPath | None = None,
         include: Sequence[StrPath] = (),
         exclude: Sequence[StrPath] = (),
@@ -91,6 +95,7 @@ class HearthSparkOperator(BaseOperator):
         self.application = application
         self.args = args
         self.module = module
+        self.chdir = chdir
         self.project = project
         self.include = include
         self.exclude = exclude
@@ -156,6 +161,7 @@ class HearthSparkOperator(BaseOperator):
             self.application,
             self.args,
             module=self.module,
+            chdir=self.chdir,
             project=self.project,
             include=self.include,
             exclude=self.exclude,
