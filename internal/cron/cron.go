@@ -59,7 +59,7 @@ func Parse(expr, zone string) (*Schedule, error) {
 // Zone returns the schedule's time zone.
 func (s *Schedule) Zone() *time.Location { return s.zone }
 
-// Warnings describes the steps that do not mean what they seem to, such as */90 for the minute.
+// Warnings describes what may not mean what it seems to: a step such as */90 for the minute, or two day fields.
 func (s *Schedule) Warnings() []string { return slices.Clone(s.calendar.warnings) }
 
 // ShortestGap returns the two consecutive due times after a time that are closest to each other. It looks two years

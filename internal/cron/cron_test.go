@@ -126,14 +126,19 @@ func TestParse_Errors(t *testing.T) {
 
 func TestSchedule_Warnings(t *testing.T) {
 	for expr, want := range map[string]string{
-		"*/90 * * * *":     "the minute */90 does not mean every 90 minutes: a step starts again in each hour, so it selects only 0;",
-		"*/45 * * * *":     "only 0 and 45",
-		"0/45 * * * *":     "only 0 and 45",
-		"0 2/48 * * *":     "every 48 hours",
-		"0 0 */30 * *":     "only 1 and 31",
-		"*/60 */24 * * *":  "",
-		"15 1-23/24 * * *": "",
-		"*/30 */5 * */6 *": "",
+		"*/90 * * * *":      "the minute */90 does not mean every 90 minutes: a step starts again in each hour, so it selects only 0;",
+		"*/45 * * * *":      "only 0 and 45",
+		"0/45 * * * *":      "only 0 and 45",
+		"0 2/48 * * *":      "every 48 hours",
+		"0 0 */30 * *":      "only 1 and 31",
+		"0 0 13 * 5":        "it runs whenever the day of month is 13, and also whenever the day of week is fri,",
+		"0 0 1-31 * mon":    "and also whenever",
+		"0 0 */2 * mon-fri": "it runs only when the day of month is */2 and the day of week is mon-fri too,",
+		"0 0 13 * ?":        "",
+		"0 0 */1 * mon":     "",
+		"*/60 */24 * * *":   "",
+		"15 1-23/24 * * *":  "",
+		"*/30 */5 * */6 *":  "",
 	} {
 		s, err := Parse(expr, "")
 		if err != nil {

@@ -20,6 +20,7 @@ const (
 
 // calendar is a parsed expression. Each uint64 is a bit set.
 type calendar struct {
+	words                        []string // the five fields as written
 	minutes, hours, days, months uint64
 	daysBeforeLast               uint64 // bit 0 is L, and bit 2 is L-2
 	nearestWorkdays              uint64 // bit 15 is 15W, and lastOne is LW
@@ -57,7 +58,7 @@ func parseFields(words []string) (*calendar, error) {
 		return nil, fmt.Errorf("it needs 5 fields and has %d; %s, in quotes", len(words), syntax)
 	}
 	starred := func(i int) bool { return words[i][0] == '*' || words[i][0] == '?' }
-	c := &calendar{starredTime: starred(0) || starred(1), starredDay: starred(2) || starred(4)}
+	c := &calendar{words: words, starredTime: starred(0) || starred(1), starredDay: starred(2) || starred(4)}
 	var weekdays uint64
 	for i, f := range c.fields(&weekdays) {
 		for item := range strings.SplitSeq(words[i], ",") {
@@ -70,6 +71,9 @@ func parseFields(words []string) (*calendar, error) {
 		if has(weekdays, weekday) {
 			c.weeks[weekday] |= everyWeek
 		}
+	}
+	if combined := c.combinedDays(); combined != "" {
+		c.warnings = append(c.warnings, combined)
 	}
 	return c, nil
 }

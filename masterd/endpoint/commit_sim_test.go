@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,6 +73,19 @@ func TestSimCommit_RefusalsAndRetriesStayOutOfTheLog(t *testing.T) {
 		_, _ = schedules.RunSchedule(ctx, callOf("bob", "own"), api.RunScheduleRequest{Schedule: etl})
 		if got := m.Node.LastIndex() - before; got != 0 || prepared != 0 {
 			t.Errorf("got %d entries and %d prepared jobs, want none", got, prepared)
+		}
+	})
+}
+
+// The HTTP API and the CLI both end in this call.
+func TestSimSetSchedule_RefusesAmbiguousCron(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		for _, expr := range []string{"0 2 ? * 2-6", "0 9 1-7 * 1"} {
+			_, err := m.Services.Schedules.SetSchedule(ctx, callOf("ann", expr), api.SetScheduleRequest{Cron: expr, Submission: batch("etl")})
+			if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "is ambiguous") {
+				t.Errorf("%s: got %v, want it refused as ambiguous", expr, err)
+			}
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/internal/cron"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/recurring"
 	"github.com/hearthd/hearth/masterd/watch"
@@ -60,6 +61,11 @@ func (s *ScheduleService) SetSchedule(
 	ctx context.Context, call rpc.CallInfo, req api.SetScheduleRequest,
 ) (api.SetScheduleResponse, error) {
 	key := model.JobKey{Owner: call.Principal, Verified: call.Credential != "", Name: req.Submission.Name}
+	if req.Cron != "" {
+		if err := cron.CheckNew(req.Cron, ""); err != nil {
+			return api.SetScheduleResponse{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		}
+	}
 	submission, err := s.checkSubmission(ctx, call, key, req.Submission)
 	if err != nil {
 		return api.SetScheduleResponse{}, err

@@ -166,8 +166,7 @@ func (f *WorkFlags) CheckSchedule(name string, ps *Problems) {
 	flag := "--after"
 	if r.after == "" {
 		flag = "--schedule"
-		_, err := cron.Parse(r.cron, r.timeZone)
-		ps.Add(err)
+		ps.Add(cron.CheckNew(r.cron, r.timeZone))
 	} else if r.cron+r.timeZone != "" {
 		ps.Add(errors.New("--after takes the times and the zone of that schedule, so omit --schedule and --time-zone"))
 	}
