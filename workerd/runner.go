@@ -116,11 +116,26 @@ func supervisorOpener(log hclog.Logger, argv []string, dataDir string) (OpenRunn
 			log.Warn("killed orphaned processes from a previous run",
 				"count", len(orphans), "first_pid", orphans[0].PID)
 		}
-		args := append(slices.Clone(argv[1:]), "--state-dir", dir, "--worker-id", worker)
+		args := append(slices.Clone(argv[1:]), supervisor.Flags(dir, worker)...)
 		c, err = supervisor.Launch(ctx, argv[0], args, supervisor.LaunchConfig{StateDir: dir, WorkerID: worker})
 		if err != nil {
 			return nil, err
 		}
 		return supervisorRunner{c}, nil
 	}, nil
+}
+
+// refuseCopy fails if a worker with the same ID runs on this host from another data directory. It comes before anything
+// that this worker would clean up or announce under that ID.
+func (w *Worker) refuseCopy(_ context.Context, p *parts) error {
+	if w.deps.Runner != nil { // there is no supervisor process
+		return nil
+	}
+	twin, err := supervisor.FindTwin(filepath.Join(w.cfg.DataDir, supervisorDir), string(p.id.ID))
+	if err != nil || twin == "" {
+		return err
+	}
+	return fmt.Errorf("worker %s is already running on this host with the data directory %s, and %s has the same "+
+		"identity; give a second worker an empty data directory, or stop the first one if it is moving here",
+		p.id.ID, filepath.Dir(twin), w.cfg.DataDir)
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,5 +66,31 @@ func TestSupervisor_UnresponsiveIsNotReplaced(t *testing.T) {
 	}
 	if err := errors.Join(r.Shutdown(ctx, 0), r.Close()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestWorker_CopyOnTheSameHostKillsNothing(t *testing.T) {
+	testtier.Real(t)
+	leader := newFakeLeader(t)
+	r := newRig(t, leader.addr)
+	pids := threeSleepers(leader.welcomed(7))
+	cfg := rigConfig(t, leader.addr)
+	if out, err := exec.Command("cp", "-a", r.cfg.DataDir, cfg.DataDir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	clone, err := New(cfg, Deps{Logger: r.logger, SupervisorExe: self(t, "as-supervisor"), ExecutorExe: self(t, "as-executor")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	want := "is already running on this host with the data directory " + r.cfg.DataDir
+	if err := clone.Run(ctx); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	for _, pid := range pids {
+		if !isRunning(pid) {
+			t.Errorf("the copy killed process %d", pid)
+		}
 	}
 }

@@ -149,6 +149,7 @@ func (w *Worker) steps() []step {
 		{"accounts", w.openAccounts, nil},
 		{"Spark", w.loadSpark, nil},
 		{"identity", w.openIdentity, func(p *parts) error { return p.id.Close() }},
+		{"check for a copy", w.refuseCopy, nil},
 		{"control socket", w.openControl, func(p *parts) error { return closeControl(p.control, w.cfg.DataDir) }},
 		{"fence", w.openFence, nil},
 		{"journal", w.openJournal, func(p *parts) error { return p.journal.Journal.Close() }},
