@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -25,6 +26,15 @@ const maxHeartbeatWait = 3 * time.Second
 // maxKnownCopies bounds the hosts that the leader remembers as copies of one worker.
 const maxKnownCopies = 64
 
+// knownCopies records the refused copies of one worker. It outlives the workerState, because a worker that has crashed
+// is DEAD within seconds, and a copy that keeps trying must not take its place before it has restarted.
+type knownCopies struct {
+	original string        // the registered worker's address
+	hosts    []string      // of the copies, up to maxKnownCopies
+	refused  time.Duration // when a copy was last refused, so the original was alive then
+	logged   time.Time     // when the leader last warned of a copy
+}
+
 // samePlace reports whether hello has the address and the boot of w, which two running processes cannot share.
 func samePlace(hello *wire.WorkerHello, w *model.Worker) bool {
 	return hello.Offer.GRPCAddr == w.Offer.GRPCAddr && hello.BootID == w.BootID
@@ -45,6 +55,9 @@ func (m *Manager) claimWorker(ctx context.Context, hello *wire.WorkerHello) (rel
 		if err := m.checkDeparted(ctx, hello, checked); err != nil {
 			return nil, err
 		}
+	}
+	if known && m.awaitsOriginal(hello, checked) {
+		return nil, errUndecided(checked)
 	}
 	release, err = m.lockWorkerID(ctx, hello.Worker)
 	if err != nil {
@@ -90,9 +103,6 @@ func (m *Manager) checkDeparted(ctx context.Context, hello *wire.WorkerHello, w 
 		return nil
 	}
 	isRestarting := restarting(w, m.Node.ClusterTick())
-	if isRestarting && m.isKnownCopy(hello) { // the original will be back, however long its restart takes
-		return errUndecided(w)
-	}
 	if isRestarting && hello.BootID == w.BootID {
 		return nil
 	}
@@ -161,12 +171,22 @@ func (m *Manager) respondsAsAnother(ctx context.Context, hello *wire.WorkerHello
 func (m *Manager) refuseCopy(hello *wire.WorkerHello, w *model.Worker) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.workerStateLocked(w.ID)
-	if host := model.SparkHost(hello.Offer.GRPCAddr); !slices.Contains(s.copyHosts, host) {
-		s.copyHosts = append(s.copyHosts[max(0, len(s.copyHosts)-maxKnownCopies+1):], host)
+	copies := m.copies[w.ID]
+	if copies == nil || copies.original != w.Offer.GRPCAddr {
+		v := m.View()
+		maps.DeleteFunc(m.copies, func(id model.WorkerID, _ *knownCopies) bool {
+			_, registered := v.Worker(id)
+			return !registered
+		})
+		copies = &knownCopies{original: w.Offer.GRPCAddr}
+		m.copies[w.ID] = copies
 	}
-	if time.Since(s.copyLogged) > repeatedWarning {
-		s.copyLogged = time.Now()
+	copies.refused = m.clock.now()
+	if host := model.SparkHost(hello.Offer.GRPCAddr); !slices.Contains(copies.hosts, host) {
+		copies.hosts = append(copies.hosts[max(0, len(copies.hosts)-maxKnownCopies+1):], host)
+	}
+	if time.Since(copies.logged) > repeatedWarning {
+		copies.logged = time.Now()
 		m.Log.Warn("refused a copy of a running worker; give the copy an empty data directory and its own certificate",
 			"worker", string(w.ID), "addr", w.Offer.GRPCAddr, "copy", model.PrintableName(hello.Offer.GRPCAddr))
 	}
@@ -175,11 +195,17 @@ func (m *Manager) refuseCopy(hello *wire.WorkerHello, w *model.Worker) error {
 		"if the worker is moving here, stop the old one", model.ErrRejected, w.ID, w.Offer.GRPCAddr)
 }
 
-// isKnownCopy reports whether this leader has refused the sender of hello before.
-func (m *Manager) isKnownCopy(hello *wire.WorkerHello) bool {
+// awaitsOriginal reports whether this leader has refused the sender of hello as a copy of w, and w may still return.
+// The original has WorkerUnreachableTimeout for that, or the whole window of a planned restart.
+func (m *Manager) awaitsOriginal(hello *wire.WorkerHello, w *model.Worker) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Contains(m.workerStateLocked(hello.Worker).copyHosts, model.SparkHost(hello.Offer.GRPCAddr))
+	copies, addr := m.copies[w.ID], hello.Offer.GRPCAddr
+	if copies == nil || copies.original != w.Offer.GRPCAddr || addr == copies.original {
+		return false
+	}
+	mayReturn := restarting(w, m.Node.ClusterTick()) || m.clock.now()-copies.refused <= m.cfg.WorkerUnreachableTimeout
+	return mayReturn && slices.Contains(copies.hosts, model.SparkHost(addr))
 }
 
 func errUndecided(w *model.Worker) error {

@@ -66,6 +66,28 @@ func TestSimCopy_IsRefusedWhileTheOriginalLives(t *testing.T) {
 	})
 }
 
+func TestSimCopy_WaitsWhileTheOriginalRestarts(t *testing.T) {
+	t.Parallel()
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, testTimeout)
+		original := c.Worker(0)
+		clone := c.CloneWorker(original, "clone")
+		for _, depart := range []func(*testcluster.Worker){c.KillWorker, c.StopWorker} {
+			for _, absence := range []time.Duration{3 * time.Second, 45 * time.Second} {
+				time.Sleep(10 * time.Second)
+				depart(original)
+				time.Sleep(absence)
+				c.RestartWorker(original)
+				c.Until("the original is back", 10*time.Second, func() error { return registeredAt(t, c, original) })
+			}
+		}
+		c.StopWorker(clone)
+		c.DropWorker(clone)
+	})
+}
+
 // Both machines boot from one image, and send their Hello with the same incarnation.
 func TestSimCopy_OnlyOneOfTwoThatStartTogetherRegisters(t *testing.T) {
 	t.Parallel()
@@ -90,7 +112,7 @@ func TestSimCopy_OnlyOneOfTwoThatStartTogetherRegisters(t *testing.T) {
 		// The other one has the same incarnation, and knows nothing of the reports that the first has sent.
 		c.StopWorker(first)
 		c.DropWorker(first)
-		c.Until("the copy takes over", testTimeout, func() error { return registeredAt(t, c, second) })
+		c.Until("the copy takes over", time.Minute+testTimeout, func() error { return registeredAt(t, c, second) })
 	})
 }
 

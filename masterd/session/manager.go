@@ -100,6 +100,7 @@ type Manager struct {
 
 	mu            sync.Mutex
 	workers       map[model.WorkerID]*workerState
+	copies        map[model.WorkerID]*knownCopies
 	drivers       map[model.JobID]*driverState
 	lostWorkers   departures[model.WorkerID]
 	lostDrivers   departures[model.JobID]
@@ -119,6 +120,7 @@ func NewManager(ctx context.Context, cfg Config, deps Deps, leader Leader) *Mana
 		dials:       make(chan struct{}, maxDialBacks),
 		merges:      make(chan struct{}, maxMerges),
 		workers:     make(map[model.WorkerID]*workerState),
+		copies:      make(map[model.WorkerID]*knownCopies),
 		drivers:     make(map[model.JobID]*driverState),
 		lostWorkers: make(departures[model.WorkerID]),
 		lostDrivers: make(departures[model.JobID]),

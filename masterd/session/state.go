@@ -27,8 +27,6 @@ type workerState struct {
 	handedOver    bool          // went down for a planned restart and has not returned
 	excludedUntil time.Time     // no placements before this time
 	warned        time.Time     // last warning that Serf and heartbeats disagree
-	copyLogged    time.Time     // last warning about a copy of this worker
-	copyHosts     []string      // of the copies that were refused, up to maxKnownCopies
 	probed        time.Duration // when it last accepted a dial-back
 	probeFailed   time.Duration // when a dial-back last failed to connect
 	probeFailures int           // since the last successful dial-back
