@@ -4,6 +4,7 @@ package spark
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"github.com/hearthd/hearth/test/e2e"
@@ -16,7 +17,7 @@ func TestSparkResources_HarnessesShareClassCache(t *testing.T) {
 		task := fmt.Sprintf(`sc.parallelize([0], 1).map(lambda _: [
 			type(__import__("pyspark").__loader__).__name__,
 			%q in open("/proc/%%s/maps" %% open(f"/proc/{os.getppid()}/stat").read().split()[3]).read(),
-		]).first()`, e2e.PrebuiltCaches()) // the JVM is the parent of PySpark's daemon
+		]).first()`, filepath.Base(e2e.PrebuiltCaches())) // the JVM is the parent of PySpark's daemon
 		const want = `["SparkImporter",true]`
 		t.Run("cluster", func(t *testing.T) {
 			c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)

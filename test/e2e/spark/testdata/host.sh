@@ -24,9 +24,11 @@ overlay() {
 # Bind mounts let every user reach files below a private directory.
 overlay /opt
 overlay /usr/bin
+releases=
 while [ $# != 0 ]; do
 	mkdir -p "/opt/spark-$1"
 	mount --bind "$2" "/opt/spark-$1"
+	releases="$releases $1"
 	shift 2
 done
 python=$(realpath -m "$repository/.cache/tools/python")
@@ -75,6 +77,13 @@ publish() {
 # Virtual environments work only at their own path, and a class cache only if its jars are still at theirs.
 publish /opt/hearth-python "$python"
 publish /opt/hearth-spark "$spark"
+# Both paths of a jar must resolve to one, or Derby's sealed packages reject the classes that are not in the cache.
+for release in $releases; do
+	[ "$(stat -c %d:%i "$spark/$release/pyspark" 2>&1)" = "$(stat -c %d:%i "/opt/spark-$release")" ] || continue
+	mount -t tmpfs -o mode=755 links "$spark/$release"
+	ln -s "/opt/hearth-spark/$release"/* "$spark/$release"
+	ln -sfn "/opt/spark-$release" "$spark/$release/pyspark"
+done
 
 echo ready
 exec cat
