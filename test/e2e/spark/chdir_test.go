@@ -3,7 +3,10 @@
 package spark
 
 import (
+	"cmp"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,8 +29,10 @@ func writeHelpers(version, dir string) string {
 }
 
 // chdirScript starts a script with a new shared directory in $dir. Its name needs escapes in a URL.
+// HEARTH_E2E_NFS may name an empty directory on NFS, which all users can write, to hold it.
 func (r *rig) chdirScript(name string) string {
-	return fmt.Sprintf("exec 2>&1; umask 0; export PYTHONDONTWRITEBYTECODE=1; dir='%s/%s é'; mkdir -p \"$dir\"\n", r.shared, name)
+	dir := filepath.Join(cmp.Or(os.Getenv("HEARTH_E2E_NFS"), r.shared), filepath.Base(r.shared), name)
+	return fmt.Sprintf("exec 2>&1; umask 0; export PYTHONDONTWRITEBYTECODE=1; dir='%s é'; mkdir -p \"$dir\"\n", dir)
 }
 
 // listChdir ends such a script. It shows whatever Hearth or Spark has put into the directory.
@@ -37,6 +42,7 @@ func TestSparkDeployment_Chdir(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		r.prepareChdir(t)
+		r.client.shell(t, ann, "hearth login --tls-ca-file tls/ca.pem --token-file token --masters "+addrs(r.hosts, "7070"))
 		const submit = `hearth spark submit --chdir "$dir" `
 
 		t.Run("clone", func(t *testing.T) {

@@ -14,7 +14,9 @@ import scala.runtime.AbstractFunction4;
 /**
  * The main class of an executor whose working directory is the user's. Spark's own main class would
  * download the job's jars, files and archives into that directory, and delete what has their names.
- * This one first names another directory for them, as Spark does for a driver.
+ * Colleagues could then read the keys in those files, or replace a jar that the job runs. So this
+ * class first names another directory for them, as Spark does for a driver. Spark has no public way
+ * to do that.
  *
  * <p>A plugin would come too late, because Spark downloads before it loads plugins. If a release
  * lacks one of these methods, or ignores the setting, the executor exits before any download.
