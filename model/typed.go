@@ -81,6 +81,9 @@ func ParseExpiry(text string, now time.Time) (time.Duration, error) {
 // ParsePeriod parses a date or a time in the location of now. It returns the first and the last instant of a date, and
 // a time as both.
 func ParsePeriod(text string, now time.Time) (first, last time.Time, err error) {
+	if at, ok := parseRelative(text, now); ok {
+		return at, at, nil
+	}
 	zone, isDate := now.Location(), !strings.Contains(text, ":")
 	if isDate { // UTC has every midnight
 		now = time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
@@ -106,7 +109,10 @@ func startOfDay(date time.Time, zone *time.Location) time.Time {
 
 // parseTime parses a text for which ParseDuration has returned durationErr.
 func parseTime(text string, now time.Time, durationErr error) (time.Time, error) {
-	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
+	if at, ok := parseRelative(text, now); ok {
+		return at, nil
+	}
+	text = withNumericDate(strings.ToUpper(strings.Join(strings.Fields(text), " ")), now)
 	if days, ok := map[string]int{"YESTERDAY": -1, "TODAY": 0, "TOMORROW": 1}[text]; ok {
 		return time.Date(now.Year(), now.Month(), now.Day()+days, 0, 0, 0, 0, now.Location()), nil
 	}
