@@ -13,24 +13,31 @@ import (
 // atMostOnceLevel is the feature level from which every master knows model.JobSpec.AtMostOnce.
 const atMostOnceLevel = 2
 
-// checkFeatureLevel refuses an AtMostOnce job while the leader may be of a version that silently drops that field.
-// It sends no request for other jobs, nor for a driver without supervision, which runs at most once in any case.
+// checkFeatureLevel refuses a job while the leader may be of a version that silently drops AtMostOnce, or that would
+// store model.EncryptedVariables in clear. It sends no request for other jobs, nor for the AtMostOnce of a driver
+// without supervision, which runs at most once in any case.
 func (c *Client) checkFeatureLevel(ctx context.Context, spec *model.JobSpec) error {
+	if len(model.EncryptedVariables(spec.Command.Env)) > 0 {
+		return c.requireFeatureLevel(ctx, "--env-file", encryptionLevel)
+	}
 	neverRestarts := spec.IsDriver() && !spec.Supervise
 	if !spec.AtMostOnce || neverRestarts {
 		return nil
 	}
+	return c.requireFeatureLevel(ctx, "--retries 0", atMostOnceLevel)
+}
+
+func (c *Client) requireFeatureLevel(ctx context.Context, flag string, level uint32) error {
 	status, err := c.Status(ctx)
 	// The master may lag, or be part of no cluster yet. A driver's credential does not allow the second check.
-	if err == nil && status.FeatureLevel < atMostOnceLevel && c.cfg.Driver == "" {
+	if err == nil && status.FeatureLevel < level && c.cfg.Driver == "" {
 		status, err = readLeader(ctx, c, "read the feature level", statusWithLeader)
 	}
-	if err != nil || status.FeatureLevel >= atMostOnceLevel {
+	if err != nil || status.FeatureLevel >= level {
 		return err
 	}
-	return model.RejectFeatureLevel.Err(fmt.Sprintf(
-		"--retries 0 needs feature level %d, but the cluster is at level %d; "+
-			"upgrade all masters, then run `hearth operator upgrade finalize`", atMostOnceLevel, status.FeatureLevel))
+	return model.RejectFeatureLevel.Err(fmt.Sprintf("%s needs feature level %d, but the cluster is at level %d; "+
+		"upgrade all masters, then run `hearth operator upgrade finalize`", flag, level, status.FeatureLevel))
 }
 
 // encryptionLevel is the feature level from which the leader encrypts known keys, or else warns of them.

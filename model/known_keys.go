@@ -59,6 +59,20 @@ func IsKnownKey(name, value string) bool {
 	return knownProperty.MatchString(name)
 }
 
+// EnvEncryptedVariables is the variable in which a submission names more of its variables for the leader to encrypt,
+// separated by commas. The CLI sets it for --env-file. Unlike known keys, those values are never stored in clear.
+const EnvEncryptedVariables = "HEARTH_ENCRYPTED_VARIABLES"
+
+// EncryptedVariables returns the names in EnvEncryptedVariables. env has entries of the form NAME=VALUE.
+func EncryptedVariables(env []string) (names []string) {
+	for _, entry := range env {
+		if list, ok := strings.CutPrefix(entry, EnvEncryptedVariables+"="); ok && list != "" {
+			names = append(names, strings.Split(list, ",")...)
+		}
+	}
+	return names
+}
+
 // IsKeytab reports whether data starts like a Kerberos keytab: with the format's version, and the length of an entry,
 // which is negative if the entry was removed.
 func IsKeytab(data []byte) bool {

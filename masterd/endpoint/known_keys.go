@@ -1,33 +1,76 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/secretkeys"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
-// This file keeps keytabs and the values of model.IsKnownKey out of the Raft log. Each command that carries a new
-// submission gets it from encryptKnownKeys. Reruns and scheduled runs copy the encrypted values. See ADR 0034.
+// This file keeps keytabs, the values of model.IsKnownKey and those of --env-file out of the Raft log. Each command
+// that carries a new submission gets it from encryptKnownKeys. Reruns and scheduled runs copy the encrypted values.
+// See ADR 0034.
 
-func needsEncryption(name, value string) bool {
-	isKeytab := name == "" && !model.IsEncrypted(value)
-	return isKeytab || model.IsKnownKey(name, value)
+// listedVariables holds the names of model.EncryptedVariables.
+type listedVariables map[string]bool
+
+// has also applies to the property that passes a variable on to Spark's executors. It is false for the variables that
+// the masters read again for each run: they check TZ, and add the cluster's defaults to the two search paths.
+func (l listedVariables) has(name string) bool {
+	name = strings.TrimPrefix(name, sparkconf.ExecutorEnvPrefix)
+	return l[name] && !slices.Contains([]string{timezone.Variable, "PYTHONPATH", "LD_LIBRARY_PATH"}, name)
 }
 
-// encryptKnownKeys returns the spec to store for the caller. If this master cannot encrypt, the values stay in clear,
-// and model.ProcessSpec.ClearKeysWarning names them.
+func (l listedVariables) needsEncryption(name, value string) bool {
+	if value == "" || model.IsEncrypted(value) {
+		return false
+	}
+	isKeytab := name == ""
+	return isKeytab || l.has(name) || model.IsKnownKey(name, value)
+}
+
+// inheritListedVariables makes the work of a cluster-mode driver list the variables that the driver lists, because a
+// Spark driver sends their values in clear when it registers its application.
+func inheritListedVariables(v *fsm.View, call rpc.CallInfo, spec *model.JobSpec) {
+	_, caller := submitterOf(v, call)
+	driver, ok := v.Job(cmp.Or(caller, spec.Driver))
+	if !ok {
+		return
+	}
+	inherited := model.EncryptedVariables(driver.Spec.Command.Env)
+	if len(inherited) == 0 {
+		return
+	}
+	const prefix = model.EnvEncryptedVariables + "="
+	names := slices.Concat(model.EncryptedVariables(spec.Command.Env), inherited)
+	slices.Sort(names)
+	isList := func(entry string) bool { return strings.HasPrefix(entry, prefix) }
+	others := slices.DeleteFunc(slices.Clone(spec.Command.Env), isList)
+	spec.Command.Env = append(others, prefix+strings.Join(slices.Compact(names), ","))
+}
+
+// encryptKnownKeys returns the spec to store for the caller. If this master cannot encrypt, known keys stay in clear,
+// and model.ProcessSpec.ClearKeysWarning names them. A spec with model.EncryptedVariables is then refused.
 func (s *SecretService) encryptKnownKeys(
 	ctx context.Context, call rpc.CallInfo, spec model.JobSpec,
 ) (model.JobSpec, error) {
+	inheritListedVariables(s.View(), call, &spec)
+	listed := listedVariables{}
+	for _, name := range model.EncryptedVariables(spec.Command.Env) {
+		listed[name] = true
+	}
 	needed := false
 	spec = spec.WithValues(func(name, value string) string {
-		needed = needed || needsEncryption(name, value)
+		needed = needed || listed.needsEncryption(name, value)
 		return value
 	})
 	for i, f := range spec.Files {
@@ -38,22 +81,27 @@ func (s *SecretService) encryptKnownKeys(
 	if !needed {
 		return spec, nil
 	}
-	encrypt, err := s.encrypter(ctx, call)
+	encrypt, err := s.encrypter(ctx, call, listed)
 	if err != nil {
 		return model.JobSpec{}, err
 	}
 	return spec.WithValues(encrypt), nil
 }
 
-// encrypter returns the function that encrypts the caller's known keys, or leaves them as they are if this master
-// cannot encrypt.
-func (s *SecretService) encrypter(ctx context.Context, call rpc.CallInfo) (model.ValueFunc, error) {
+// encrypter returns the function that encrypts the caller's known keys and listed variables. If this master cannot
+// encrypt and nothing is listed, that function leaves the keys as they are.
+func (s *SecretService) encrypter(
+	ctx context.Context, call rpc.CallInfo, listed listedVariables,
+) (model.ValueFunc, error) {
 	if !s.Committer.accepting() { // otherwise the feature level may be outdated
 		return nil, s.Committer.Leader.NotLeader()
 	}
 	inClear := func(_, value string) string { return value }
 	v := s.View()
 	if v.FeatureLevel() < fsm.FeatureLevel4 { // an older leader would give a process the encrypted text
+		if len(listed) > 0 {
+			return nil, model.RejectFeatureLevel.Err("--env-file needs `hearth operator upgrade finalize`")
+		}
 		return inClear, nil
 	}
 	owner, driver := submitterOf(v, call)
@@ -62,6 +110,10 @@ func (s *SecretService) encrypter(ctx context.Context, call rpc.CallInfo) (model
 		// The driver's owner got no warning at its submission, and would see none now.
 		if d, ok := v.Job(driver); ok && len(d.Spec.EncryptedValues()) > 0 {
 			return nil, fmt.Errorf("%w: on the leader, %w", model.ErrUnavailable, err)
+		}
+		if len(listed) > 0 {
+			return nil, fmt.Errorf("%w: the leader cannot encrypt the values of --env-file (%s); "+
+				"ask an operator, or pass them unencrypted with --env", model.ErrRejected, err.Error())
 		}
 		return inClear, nil
 	}
@@ -74,7 +126,7 @@ func (s *SecretService) encrypter(ctx context.Context, call rpc.CallInfo) (model
 	}
 	key, err := keys.JobKey(keys.Primary, nil)
 	return func(name, value string) string {
-		if needsEncryption(name, value) {
+		if listed.needsEncryption(name, value) {
 			return key.Encrypt(owner, value)
 		}
 		return value
@@ -149,7 +201,7 @@ func (s *SecretService) encryptConnectProperties(
 			return server.Properties, nil
 		}
 	}
-	encrypt, err := s.encrypter(ctx, call)
+	encrypt, err := s.encrypter(ctx, call, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,10 @@ func opensJar(executor *wire.LaunchSpec, name string) bool {
 	if slices.ContainsFunc(executor.Spark.ClassPath, takesAllJars) {
 		return true
 	}
-	// The variables include JAVA_TOOL_OPTIONS.
+	// The variables include JAVA_TOOL_OPTIONS, which may name any jar if it is encrypted.
+	if slices.Contains(model.EncryptedVariables(executor.Command.Env), "JAVA_TOOL_OPTIONS") {
+		return true
+	}
 	settings := slices.Concat(executor.Spark.JavaOpts, executor.Spark.ClassPath, executor.Command.Env)
 	return slices.ContainsFunc(settings, func(setting string) bool { return strings.Contains(setting, name) })
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// PasswordHint is model.SecretHint for a submitter. It leaves out the settings for delegation tokens, and the known
-// keys, of which the leader warns if it cannot encrypt them.
+// PasswordHint is model.SecretHint for a submitter. It leaves out the settings for delegation tokens, the variables of
+// --env-file, and the known keys, of which the leader warns if it cannot encrypt them.
 func PasswordHint(env []string, properties map[string]string) string {
+	encrypted := model.EncryptedVariables(env)
 	env = slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
 		name, value, _ := strings.Cut(entry, "=")
-		return model.IsKnownKey(name, value)
+		return model.IsKnownKey(name, value) || slices.Contains(encrypted, name)
 	})
 	properties = maps.Clone(properties)
 	maps.DeleteFunc(properties, func(name, value string) bool {

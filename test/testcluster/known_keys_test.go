@@ -65,6 +65,11 @@ func commandWithKeys() model.JobSpec {
 	return spec
 }
 
+func withEnvFile(spec model.JobSpec) model.JobSpec {
+	spec.Command.Env = append(spec.Command.Env, "FROM_FILE="+plantedKey, "TZ=UTC", model.EnvEncryptedVariables+"=FROM_FILE,TZ")
+	return spec
+}
+
 func TestSimKnownKeys_NoWayInStoresThemInClear(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		keyFile, ctx := newKeyFile(t), t.Context()
@@ -79,6 +84,7 @@ func TestSimKnownKeys_NoWayInStoresThemInClear(t *testing.T) {
 			}
 		}
 		request := submit.Request{MainClass: "App", Env: map[string]string{awsSecret: plantedKey}, Files: commandWithKeys().Files}
+		request.Env["FROM_FILE"], request.Env["TZ"], request.Env[model.EnvEncryptedVariables] = plantedKey, "UTC", "FROM_FILE,TZ"
 		request.Properties = map[string]string{"spark.driver.memory": "64m", s3Secret: plantedKey}
 		request.Args = []string{"--conf", s3Secret + "=" + plantedKey}
 		spec, err := request.WithEnvForExecutors().WithDefaults(map[string]string{"spark.executor.memory": "64m"}).Spec([]string{leader.SparkAddr()})
@@ -88,6 +94,9 @@ func TestSimKnownKeys_NoWayInStoresThemInClear(t *testing.T) {
 		awaitDriver(c, driver.Job, driverstate.Running, 1, 5*time.Second)
 		for _, attempt := range []string{driver.Job.Ref(1).String(), ""} { // cluster mode, and client mode
 			env := map[string]string{awsSecret: plantedKey, model.SparkDriverVar: attempt}
+			if attempt != "" {
+				env["FROM_FILE"] = plantedKey
+			}
 			d := startSparkDriverOn(t, c, fmt.Sprint("driver", len(attempt)), sparktest.App{Name: "job", Env: env, MaxCores: 1}, c.Masters()...)
 			app := d.awaitApp(time.Second)
 			c.Running(app, 1, 5*time.Second)
@@ -100,7 +109,7 @@ func TestSimKnownKeys_NoWayInStoresThemInClear(t *testing.T) {
 		wantREST(t, c, leader.SparkRESTAddr(), "POST create", fmt.Sprintf(`{"action": "CreateSubmissionRequest", "clientSparkVersion": "4.0.1",
 			"appResource": "file:/a.jar", "mainClass": "App", "appArgs": [], "environmentVariables": {%q: %q},
 			"sparkProperties": {%q: %[2]q, "spark.driver.cores": "64"}}`, awsSecret, plantedKey, s3Secret), "successfully submitted")
-		schedule, err := cl.SetSchedule(ctx, api.SetScheduleRequest{Submission: commandWithKeys(), Cron: "@yearly", TimeZone: "UTC"})
+		schedule, err := cl.SetSchedule(ctx, api.SetScheduleRequest{Submission: withEnvFile(commandWithKeys()), Cron: "@yearly", TimeZone: "UTC"})
 		check(schedule.Warning, err)
 		properties := map[string]string{s3Secret: plantedKey, "spark.driver.cores": "64"}
 		server, err := cl.StartConnectServer(ctx, api.StartConnectServerRequest{Properties: properties, Restart: true})
@@ -215,6 +224,14 @@ func TestSimKnownKeys_WarningWhereTheyStayInClear(t *testing.T) {
 				}
 			}
 			c.Running(job.Job, 1, time.Minute)
+
+			_, jobErr = c.Client().SubmitJob(t.Context(), withEnvFile(commandWithKeys()))
+			_, err = c.Client().SetSchedule(t.Context(), api.SetScheduleRequest{Submission: withEnvFile(commandWithKeys()), Cron: "@yearly"})
+			for _, got := range []error{jobErr, err} {
+				if got == nil || !strings.Contains(got.Error(), "--env-file") {
+					t.Errorf("level %d: got %v, want a refusal of --env-file", level, got)
+				}
+			}
 		})
 	}
 }

@@ -28,7 +28,8 @@ import (
 func (l *Launcher) PlaceSecrets(
 	lr *wire.LaunchRequest, user *account.Account, values map[string]model.Secret, req *supervisor.StartRequest,
 ) error {
-	if len(lr.Spec.Secrets) == 0 {
+	// The directory also keeps the output of a process with --env-file out of its reason; see package proclog.
+	if len(lr.Spec.Secrets) == 0 && len(model.EncryptedVariables(lr.Spec.Command.Env)) == 0 {
 		return nil
 	}
 	// The files are one level down, because MkdirPrivate needs a parent that serves only this user.
