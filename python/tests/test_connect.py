@@ -38,9 +38,10 @@ def test_connect_warns_once_of_a_file_that_it_leaves_out(cluster, tmp_path, capl
 
 def test_large_data_must_be_included_or_excluded(cluster, tmp_path):
     write(tmp_path, "1", "sum.py")
-    write(tmp_path, "1\n" * 6_000_000, "orders/large.csv")
+    write(tmp_path, "", "orders/large.csv")
+    os.truncate(tmp_path / "orders/large.csv", 251 << 20)
     for call in hearth_spark.connect, partial(hearth_spark.submit, tmp_path / "sum.py"):
-        with pytest.raises(hearth_spark.HearthError, match=r"too much data in orders/large\.csv.*exclude="):
+        with pytest.raises(hearth_spark.HearthError, match=r"(?s)send orders/ \(251.*exclude="):
             call(project=tmp_path)
     with pytest.raises(hearth_spark.HearthError, match=r"(cannot start:|no worker has) .*Spark"):
         hearth_spark.connect(project=tmp_path, exclude="orders")

@@ -49,6 +49,13 @@ def test_no_value_is_on_a_command_line(script, children):
         hearth_spark.submit(script, env={"A": "1\0--replace"})
 
 
+def test_env_file_is_encrypted_and_env_overrides_it(script, tmp_path):
+    (tmp_path / "vars").write_text("A=hunter2\nB=2\n")
+    job = hearth_spark.submit(script, env={"B": 3}, env_file=tmp_path / "vars")
+    assert {"A=*********(redacted)", "B=3"} <= set(_cli.call("job show", "--submission", job.id)["env"])
+    job.kill()
+
+
 def test_none_sets_nothing_and_an_empty_value_clears(script, monkeypatch):
     call = Mock(wraps=_cli.call)
     monkeypatch.setattr(_cli, "call", call)

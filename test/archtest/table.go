@@ -186,6 +186,8 @@ func layers() map[string]Layer {
 		"cmd/internal/devweb":        {5, "the web UI of hearth dev, for its owner's account"},
 		"cmd/internal/install":       {6, "installs a bundle on a host"},
 		"cmd/internal/loginfile":     {1, "the file that hearth login reads"},
+		"cmd/internal/codescan":      {0, "searches users' code for what would differ on the cluster"},
+		"cmd/internal/envfile":       {1, "reads the file of --env-file"},
 		"cmd/internal/project":       {4, "a directory as the archive that a job gets"},
 		"cmd/internal/requirements":  {5, "a Python project or requirements file as an environment for workers"},
 		"cmd/internal/run":           {5, "the engine of hearth run: a driver for shell tasks"},

@@ -92,8 +92,9 @@ func TestSimSubmit_RefusesAFallbackForAnExportedVariable(t *testing.T) {
 		for _, line := range []string{
 			"spark submit -d etl.py", "spark submit --name n --schedule @daily etl.py", "spark submit -d --project . -m etl",
 			"submit -d -- python3 -u etl.py", "submit -d --file etl.sh -- sh etl.sh", "submit -d --project . -- /usr/bin/python3 etl.py",
+			"spark submit -d --project . exempt.py", "submit -d --project . -- make", // in another module
 		} {
-			s.match(line, cmdutil.ExitUsage, "your script reads TARGET", "--env TARGET", "--secret TARGET=", "--unset-env TARGET")
+			s.match(line, cmdutil.ExitUsage, "your code reads TARGET", "\n hearth .*submit --env 'TARGET=staging' -", "--secret TARGET=", "--unset-env TARGET")
 		}
 		if jobs := s.match("job list -o csv", 0); len(strings.Split(jobs, "\n")) > 1 {
 			t.Errorf("a refused script was submitted:\n%s", jobs)
@@ -105,7 +106,7 @@ func TestSimSubmit_RefusesAFallbackForAnExportedVariable(t *testing.T) {
 			s.match(line, 0)
 		}
 		s.match("spark submit -d comment.py", 0, "warning: your code reads TARGET")
-		s.match("spark submit -d --project . exempt.py", 0, "warning: your code reads TARGET") // in another file
+		s.match("submit -d -- python3 comment.py", 0, "warning: your code reads TARGET")
 		s.match("spark submit -d --env TARGET --unset-env TARGET etl.py", cmdutil.ExitUsage, "remove one")
 		s.match("settings set spark.executorEnv.TARGET=shared", 0)
 		s.match("spark submit -d etl.py", 0)

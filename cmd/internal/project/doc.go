@@ -2,7 +2,7 @@
 // (ADR 0045). The directory's dependencies are the business of package requirements.
 //
 //   - rules.go decides which files stay on this machine, and git.go which of them Git ignores.
-//   - listing.go applies the rules to a directory, and finds what is too large. exclude.go has --exclude.
+//   - listing.go applies the rules to a directory, and size.go finds what is too large. exclude.go has --exclude.
 //   - archive.go writes the archive, to which packages.go adds the project's own Python packages.
 //   - version.go describes an archive for a notebook, and scan.go finds what has changed since.
 //   - program.go checks modules and notebooks, which run.py runs.

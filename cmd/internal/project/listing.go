@@ -13,14 +13,6 @@ import (
 	"github.com/hearthd/hearth/internal/projectzip"
 )
 
-// The whole archive is sent again after each edit, so a project is refused if the data that the user has not included
-// exceeds these limits.
-const (
-	MaxFileBytes = 10 << 20 // for one file
-	MaxDirBytes  = 50 << 20 // for a directory with its subdirectories
-	MaxDirFiles  = 10_000   // likewise
-)
-
 // maxVisited ends the walk through a directory that is evidently no project.
 const maxVisited = 10 * projectzip.MaxEntries
 
@@ -80,9 +72,6 @@ func (l Listing) Sent() (files int, bytes int64) {
 	return files, bytes
 }
 
-// Oversized returns the paths that the user must include or exclude before the project can be sent.
-func (l Listing) Oversized() []string { return l.LeftOut(TooLarge, InLargeDir) }
-
 // List applies the rules to the directory. It fails if the files to send exceed what a worker extracts.
 func (r *Rules) List() (Listing, error) {
 	root, err := os.Stat(r.dir)
@@ -124,7 +113,6 @@ func (w *walker) walk(dir string, inherited Reason, behindLink bool, parents []f
 	if w.visited > maxVisited {
 		return w.errTooLarge()
 	}
-	first := len(w.entries)
 	for _, child := range children {
 		name := path.Join(dir, child.Name())
 		f := w.lookUp(name)
@@ -146,7 +134,6 @@ func (w *walker) walk(dir string, inherited Reason, behindLink bool, parents []f
 			return err
 		}
 	}
-	w.limitSize(dir, first)
 	return nil
 }
 
@@ -177,8 +164,6 @@ func (w *walker) inspect(name string, f found, inherited Reason, behindLink bool
 		entry.LeftOut = inherited
 	case info == nil, !canRead(f.location, info), slices.ContainsFunc(parents, isParent):
 		entry.LeftOut = Unreadable
-	case entry.Size > MaxFileBytes && w.isOptionalData(entry):
-		entry.LeftOut = TooLarge
 	case behindLink, f.isLink:
 		entry.LeftOut = w.checkBehindLink(name)
 	}
@@ -201,33 +186,4 @@ func canRead(location string, info fs.FileInfo) bool {
 	}
 	file, err := open(location)
 	return err == nil && file.Close() == nil
-}
-
-// isOptionalData reports whether an entry is a file that is sent only while it and its directory are small. A notebook
-// is sent without the outputs that make it large.
-func (r *Rules) isOptionalData(e Entry) bool {
-	isProgram := isCode(e.Name) || IsNotebook(e.Name)
-	return e.LeftOut == "" && !e.IsDir() && !isProgram && !r.isIncluded(e.Name)
-}
-
-// limitSize marks the data of a directory that has too much. Its contents are the entries from first on, to
-// whose subdirectories the limit has been applied, so the user hears of data/raw/ and not of all of data/.
-func (w *walker) limitSize(dir string, first int) {
-	contents := w.entries[first:]
-	data := slices.DeleteFunc(slices.Clone(contents), func(e Entry) bool { return !w.isOptionalData(e) })
-	dataFiles, dataBytes := data.Sent()
-	if dataBytes <= MaxDirBytes && dataFiles <= MaxDirFiles {
-		return
-	}
-	if allFiles, _ := contents.Sent(); allFiles == dataFiles && dir != "." {
-		w.entries = w.entries[:first]
-		w.entries[first-1].LeftOut = TooLarge
-		return
-	}
-	const maxConfigBytes = 100 << 10 // the directory has code, which needs its configuration
-	for i, e := range contents {
-		if w.isOptionalData(e) && e.Size > maxConfigBytes {
-			contents[i].LeftOut = InLargeDir
-		}
-	}
 }

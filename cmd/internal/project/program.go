@@ -56,15 +56,38 @@ func IsKeytabFile(location string) bool {
 	return model.IsKeytab(data)
 }
 
-// Code returns the text of the Python files that are sent, except for tests.
-func (a *Archive) Code() string {
-	var code strings.Builder
-	for _, name := range a.Listing.sentNames() {
-		if isCode(name) && !within(name, "tests") && path.Base(name) != "conftest.py" {
-			// Write reports an unreadable file, and one past the limit is generated data.
-			text, _ := usertext.ReadFileBytes(filepath.Join(a.Rules.dir, name), MaxFileBytes)
-			code.Write(text)
+// maxModuleBytes is the size above which a module is taken for generated data.
+const maxModuleBytes = 10 << 20
+
+// foreignCode matches the paths of tests and of the usual directories for copies of libraries.
+var foreignCode = regexp.MustCompile(`(?i)(^|/)(tests?/|(_?vendor(ed)?|third[_-]?party|(site|dist)-packages)/|` +
+	`(conftest|tests?|test_[^/]*|[^/]*_test)\.py$)`)
+
+// OwnModules returns the text of each Python file that is sent, except for tests and vendored libraries.
+func (a *Archive) OwnModules() (modules []string) {
+	names := a.Listing.sentNames()
+	installed := a.installedFiles(names)
+	for _, name := range names {
+		if isCode(name) && !foreignCode.MatchString(name) && !installed[name] {
+			text, _ := usertext.ReadFileBytes(filepath.Join(a.Rules.dir, name), maxModuleBytes) // Write reports it
+			modules = append(modules, usertext.Lenient(text))
 		}
 	}
-	return code.String()
+	return modules
+}
+
+// installedFiles returns the files that `pip install --target` has put into the project, as their RECORD lists them.
+func (a *Archive) installedFiles(names []string) map[string]bool {
+	installed := map[string]bool{}
+	for _, name := range names {
+		if !strings.HasSuffix(name, ".dist-info/RECORD") {
+			continue
+		}
+		record, _ := usertext.ReadFileBytes(filepath.Join(a.Rules.dir, name), maxModuleBytes)
+		for line := range strings.Lines(string(record)) {
+			file, _, _ := strings.Cut(line, ",")
+			installed[path.Join(name, "..", "..", file)] = true
+		}
+	}
+	return installed
 }

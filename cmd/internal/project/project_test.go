@@ -105,10 +105,11 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 			script: "new ../out d/a d/b .env; echo /d/b >.gitignore; ln -s ../out o; ln -s .env e; ln -s d l; ln -s .. d/up; ln -s no gone; mkfifo f",
 			want:   "d/a l/a",
 		},
-		"a large file":            {script: "big 300 data/all; new data/sample", want: "data/sample", oversized: "data/all"},
-		"a large directory":       {script: "big 9 $(seq -f data/raw/%g 6); new data/sample", want: "data/sample", oversized: "data/raw/"},
-		"data beside code":        {script: "big 9 $(seq 6); new a.py app.yml", want: "a.py app.yml", oversized: "1 2 3 4 5 6"},
-		"large but never sent":    {script: "echo d >.gitignore; big 60 d/a .venv/a a.pem; big 11 a.ipynb", want: "a.ipynb"},
+		"up to the limit":         {script: "big 125 a d/b", want: "a d/b"},
+		"the largest paths":       {script: "big 130 d/a d/e/b; big 200 f; big 51 g", want: "d/a d/e/b f g", oversized: "d/ f"},
+		"large beside ignored":    {script: "echo x >.gitignore; big 300 d/e/a; new d/x", want: "d/e/a", oversized: "d/e/"},
+		"large but included":      {script: "big 300 d/a; big 250 b", include: "d", want: "b d/a"},
+		"large but never sent":    {script: "echo d >.gitignore; big 300 d/a .venv/a a.pem; big 251 a.ipynb", want: "a.ipynb"},
 		"an excluded file":        {script: "big 11 d/a; new d/b e/d/a", include: "!d/a", want: "d/b e/d/a"},
 		"an excluded pattern":     {script: "new a.pq d/b.pq d/c e/c e/f/c", include: "!*.pq !./d*/c", want: "e/c e/f/c"},
 		"excluded in included":    {script: "big 11 d/a d/b", include: "d !d/a", want: "d/b"},
@@ -123,11 +124,12 @@ func TestList_SendsOnlyWhatBelongsToTheProject(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			newProject(t, tc.script)
-			listing := list(t, ".", strings.Fields(tc.include)...).Listing
+			archive := list(t, ".", strings.Fields(tc.include)...)
+			listing := archive.Listing
 			files := slices.DeleteFunc(listing.sentNames(), func(name string) bool {
 				return strings.HasSuffix(name, "/") || strings.HasSuffix(name, ".gitignore")
 			})
-			if got := strings.Join(listing.Oversized(), " "); got != tc.oversized {
+			if got := strings.Join(Listing(archive.Rules.Oversized(listing)).sentNames(), " "); got != tc.oversized {
 				t.Errorf("got the oversized paths %q, want %q", got, tc.oversized)
 			}
 			if got := strings.Join(files, " "); got != tc.want {

@@ -31,8 +31,6 @@ const (
 	Excluded    Reason = "excluded"
 	Downloaded  Reason = "downloaded from a job"
 	Credentials Reason = "may hold a key or password"
-	TooLarge    Reason = "too large"
-	InLargeDir  Reason = "its directory has too much data"
 	OutsideLink Reason = "a link out of the project"
 	Unreadable  Reason = "not a readable file"
 	BadNotebook Reason = "not a valid notebook, so its saved outputs cannot be removed"
@@ -78,6 +76,7 @@ type Rules struct {
 	isHome                 bool
 	included               []string // relative to dir
 	excluded               []string // likewise
+	withheld               []string // likewise; see Withhold
 	excludedPatterns       []string
 	git                    *gitIgnores
 	toolState, credentials *gitignore.Matcher
@@ -153,6 +152,14 @@ func (r *Rules) Include(location string) error {
 	return nil
 }
 
+// Withhold treats a file like a well-known key file, if it lies in the project. location is given as for Find.
+func (r *Rules) Withhold(location string) {
+	target, _ := realPath(location) // a link has the fate of its target
+	if name, ok := r.Find(target); ok {
+		r.withheld = append(r.withheld, name)
+	}
+}
+
 // Choices returns the sorted names that Include has added, and those of Exclude, which start with an exclamation mark.
 func (r *Rules) Choices() []string {
 	choices := slices.Clone(r.included)
@@ -226,7 +233,7 @@ func (r *Rules) checkFound(name string, f found) Reason {
 		return Excluded
 	case isDir && !r.isIncluded(name) && downloadDir.MatchString(base):
 		return Downloaded
-	case r.credentials.MatchPath(base, isDir):
+	case r.credentials.MatchPath(base, isDir), slices.Contains(r.withheld, name):
 		return Credentials
 	case base == "secrets" && !exists(filepath.Join(location, "__init__.py")):
 		return Credentials

@@ -61,7 +61,8 @@ def path_flags(**options: Sequence[StrPath] | StrPath) -> list[str]:
     """Turns keyword arguments with one path or several into repeated flags."""
     result = []
     for name, paths in options.items():
-        result += [f"--{name}={text(path)}" for path in ([paths] if isinstance(paths, str | os.PathLike) else paths)]
+        flag = "--" + name.replace("_", "-")
+        result += [f"{flag}={text(path)}" for path in ([paths] if isinstance(paths, str | os.PathLike) else paths)]
     return result
 
 

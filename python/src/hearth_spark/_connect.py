@@ -97,7 +97,7 @@ def connect(
 
     Raises:
         HearthError: The server cannot start, you already have three busy servers, or PySpark is missing or has
-            another version than the server. The project has large data that is neither included nor excluded, or
+            another version than the server. The project has over 250 MiB that `include` does not name, or
             both you and Spark have changed a dataset. The message has the reason, or the command to run.
 
     Example:

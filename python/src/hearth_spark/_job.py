@@ -140,6 +140,7 @@ def submit(
     packages: Sequence[str] | None = None,
     secrets: Mapping[str, str] | None = None,
     env: Mapping[str, object] | None = None,
+    env_file: Sequence[StrPath] | StrPath = (),
     conf: Mapping[str, object] | None = None,
     queue: str | None = None,
     flags: Sequence[StrPath] = (),
@@ -164,8 +165,9 @@ def submit(
         python: A Python version such as `"3.12"`. The default is the project's, or else the worker's.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
-        env: Environment variables of the driver and the executors. If the script reads one of your own variables
+        env: Environment variables of the driver and the executors. If your code reads one of your own variables
             with a fallback, give it a value here, or `None` to use the fallback.
+        env_file: A file of more variables, such as `".env"`, whose values the masters encrypt. `env` overrides it.
         conf: Spark properties, such as `{"spark.executor.memory": "8g"}`.
         queue: The queue to run in.
         flags: Other flags of `hearth spark submit`, such as `["--retries", "2"]`, except `--schedule` and those
@@ -205,7 +207,7 @@ def submit(
         conf=conf,
         queue=queue,
     )
-    options += _cli.path_flags(include=include, exclude=exclude)
+    options += _cli.path_flags(include=include, exclude=exclude, env_file=env_file)
     options += [f"--unset-env={variable}" for variable, value in (env or {}).items() if value is None]
     options += _cli.secret_flags(secrets)
     options += map(_cli.text, flags)

@@ -38,8 +38,9 @@ class HearthSparkOperator(BaseOperator):
         python: A Python version such as `"3.12"`.
         packages: Maven coordinates of jars to download.
         secrets: For each environment variable, the name of a Hearth secret.
-        env: Environment variables of the driver and the executors. If the script reads a variable of Airflow's
+        env: Environment variables of the driver and the executors. If your code reads a variable of Airflow's
             worker with a fallback, give it a value here, or `None` to use the fallback.
+        env_file: A file of more variables on Airflow's worker, whose values the masters encrypt.
         conf: Spark properties.
         hearth_queue: Hearth's queue, because `queue` is Airflow's.
         flags: Other flags of `hearth spark submit`, except `--name`, with which a retry finds the job.
@@ -64,6 +65,7 @@ class HearthSparkOperator(BaseOperator):
         "packages",
         "secrets",
         "env",
+        "env_file",
         "conf",
         "hearth_queue",
         "flags",
@@ -85,6 +87,7 @@ class HearthSparkOperator(BaseOperator):
         packages: Sequence[str] | None = None,
         secrets: Mapping[str, str] | None = None,
         env: Mapping[str, object] | None = None,
+        env_file: Sequence[StrPath] | StrPath = (),
         conf: Mapping[str, object] | None = None,
         hearth_queue: str | None = None,
         flags: Sequence[StrPath] = (),
@@ -104,6 +107,7 @@ class HearthSparkOperator(BaseOperator):
         self.packages = packages
         self.secrets = secrets
         self.env = env
+        self.env_file = env_file
         self.conf = conf
         self.hearth_queue = hearth_queue
         self.flags = flags
@@ -170,6 +174,7 @@ class HearthSparkOperator(BaseOperator):
             packages=self.packages,
             secrets=self.secrets,
             env={**(self.env or {}), _MAX_TRIES: instance.max_tries},
+            env_file=self.env_file,
             conf=self.conf,
             queue=self.hearth_queue,
             flags=[*self.flags, "--name", _job_name(instance), "--replace"],

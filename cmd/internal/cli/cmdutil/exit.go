@@ -33,6 +33,8 @@ const (
 type ExitError struct {
 	Code int
 	Err  error
+	// Retry may hold a command line that avoids the error. It is printed on a line of its own, so it can be pasted.
+	Retry string
 }
 
 func (e *ExitError) Error() string {

@@ -39,6 +39,9 @@ func PrintError(cmd *cobra.Command, stderr io.Writer, err error) {
 	for line := range strings.SplitSeq(message, "\n") {
 		_, _ = fmt.Fprintln(stderr, "hearth: "+safetext.Lines(line))
 	}
+	if exit, ok := errors.AsType[*ExitError](err); ok && exit.Retry != "" {
+		_, _ = fmt.Fprintf(Verbatim(stderr), "hearth: to go ahead, run:\n  %s\n", exit.Retry)
+	}
 }
 
 // errorCode is api.CodeOf, but also classifies the CLI's own errors, which have only an exit code.

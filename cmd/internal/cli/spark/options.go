@@ -220,8 +220,7 @@ func (f *sparkFlags) defaults(env []string, ps *submit.Problems) map[string]stri
 		ps.Add(submit.WrapFlag("--extra-properties-file", loadProperties(props, path)))
 	}
 	sparksubmit.RemoveCopiedDefaults(props)
-	for _, entry := range f.Env { // options override files
-		name, _, _ := strings.Cut(entry, "=")
+	for name := range f.variables { // options override files
 		delete(props, sparksubmit.ExecutorEnvProperty(name))
 	}
 	// These are meant for drivers in client mode on this host.

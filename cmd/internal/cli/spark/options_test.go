@@ -32,6 +32,7 @@ func tryParseSpark(t *testing.T, line string) (f *sparkFlags, req sparksubmit.Re
 	var out strings.Builder
 	f, cmd := &sparkFlags{}, &cobra.Command{}
 	cmd.SetErr(&out)
+	s.Err = &out
 	f.bind(cmd)
 	cmd.SetContext(t.Context())
 	t.Cleanup(f.Python.Close)
@@ -39,6 +40,9 @@ func tryParseSpark(t *testing.T, line string) (f *sparkFlags, req sparksubmit.Re
 	err = cmd.ParseFlags(words)
 	if err == nil {
 		req, err = f.request(cmd, s, cmd.Flags().Args())
+	}
+	if err == nil {
+		err = f.Refusal(cmd, s, func(string) bool { return false })
 	}
 	return f, req, out.String(), err
 }

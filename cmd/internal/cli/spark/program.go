@@ -10,7 +10,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/submit"
+	"github.com/hearthd/hearth/cmd/internal/codescan"
 	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/cmd/internal/requirements"
 	"github.com/hearthd/hearth/internal/usertext"
@@ -28,23 +28,8 @@ import (
 )
 
 // setProgram makes req run the APPLICATION of the command line: a script, a jar, a SQL file, a module or a notebook.
-// It returns the program's Python code, if that is one local file. It refuses a program that would silently give
-// another result than on this machine.
+// It returns the program's Python code, if that is one local file.
 func (f *sparkFlags) setProgram(
-	cmd *cobra.Command, s cmdutil.Streams, req *sparksubmit.Request, application string, ps *submit.Problems,
-) (code string) {
-	ps.Add(f.Python.CheckStartDir(application, req.Args))
-	code = f.chooseResource(cmd, s, req, application, ps)
-	allCode := code
-	if f.Python.Contents != nil {
-		allCode += f.Python.Contents.Code()
-	}
-	ps.Add(checkSubmitArgs(allCode, s.Env, req.Properties))
-	return code
-}
-
-// chooseResource is setProgram without its checks.
-func (f *sparkFlags) chooseResource(
 	cmd *cobra.Command, s cmdutil.Streams, req *sparksubmit.Request, application string, ps *submit.Problems,
 ) (code string) {
 	req.Args = f.programArgs(cmd, application, req.Args, ps)
@@ -92,7 +77,7 @@ func (f *sparkFlags) chooseResource(
 		ps.Add(fmt.Errorf("argument %q: a notebook takes none; put flags before the notebook, "+
 			"and pass values with --env", req.Args[0]))
 	}
-	if pipMagic.MatchString(code) {
+	if codescan.InstallsPackages(code) {
 		cmdutil.Warnf(cmd,
 			"`pip install` in a cell has no effect on a job; list those packages in the project's dependencies")
 	}
@@ -113,8 +98,6 @@ func (f *sparkFlags) copyWithoutOutputs(notebook string, ps *submit.Problems) st
 	ps.Add(os.WriteFile(cleared, data, 0o600))
 	return cleared
 }
-
-var pipMagic = regexp.MustCompile(`(?m)^\s*[%!].*\b(pip3?|conda) install`)
 
 // useRunner puts project.Runner with the given arguments before the program's own.
 func (f *sparkFlags) useRunner(req *sparksubmit.Request, defaultName string, args ...string) {

@@ -2,7 +2,10 @@ package spark
 
 import (
 	"archive/zip"
+	"errors"
 	"io/fs"
+	"maps"
+	"os"
 	"strings"
 	"testing"
 
@@ -18,7 +21,7 @@ func chdirToProject(t *testing.T) {
 	t.Helper()
 	clitest.ChdirWith(t, map[string]string{
 		"etl.py": `os.getenv("REGION"), os.environ["HOME"]`, "util.py": "", "conf/__init__.py": "", "conf/job.py": "", "in.csv": "",
-		".gitignore": "local*", "conf/local.yml": "", "local_settings.py": "", "client.pem": "", "query.sql": "select 1",
+		".gitignore": "local*", "conf/local.yml": "", "local_settings.py": "", "client.pem": "", "conf/.env": "URL=x", "query.sql": "select 1",
 		"ok.ipynb":    `{"cells": [{"cell_type": "code", "source": ["1\n", "%pip install a"], "outputs": ["salaries"]}]}`,
 		"empty.ipynb": "{}", "broken.ipynb": "<<<<", "scala.ipynb": `{"metadata": {"kernelspec": {"language": "scala"}}}`,
 	})
@@ -79,16 +82,56 @@ func TestSparkSubmit_ProjectHasNoSavedOutputs(t *testing.T) {
 	}
 }
 
-func TestSparkSubmit_RefusesLargeDataUntilTheUserDecides(t *testing.T) {
-	clitest.ChdirWith(t, map[string]string{"sum.py": "", "conf/a.csv": "1\n", "conf/b c.csv": strings.Repeat("1\n", 6_000_000)})
-	_, _, _, err := tryParseSpark(t, "--project . sum.py")
-	for _, want := range []string{"--include 'conf/b c.csv'", "--exclude 'conf/b c.csv'"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+func TestSparkSubmit_OneCommandResolvesAllObjections(t *testing.T) {
+	clitest.ChdirWith(t, map[string]string{
+		"sum.py": `os.environ["PYSPARK_SUBMIT_ARGS"] = "--conf spark.sql.ansi.enabled=false"`, "b c.csv": "", "conf/a": "",
+		"conf/settings.py": `os.getenv("TARGET", "production"), os.getenv("DB_PASSWORD", ""), os.getenv("URL", "")`,
+	})
+	if err := errors.Join(os.Truncate("b c.csv", 300<<20), os.Truncate("conf/a", 251<<20)); err != nil {
+		t.Fatal(err)
+	}
+	const shell = "TARGET=staging DB_PASSWORD=hunter2 URL=https://hooks/T0/B0/abc "
+	_, _, _, err := tryParseSpark(t, shell+"--project . sum.py 1")
+	refusal, ok := errors.AsType[*cmdutil.ExitError](err)
+	const want = "hearth spark submit --include 'b c.csv' --include conf --conf 'spark.sql.ansi.enabled=false' " +
+		"--env DB_PASSWORD --env 'TARGET=staging' --env URL --project . sum.py 1"
+	if !ok || refusal.Retry != want || !strings.Contains(err.Error(), "reads DB_PASSWORD, TARGET, URL,") {
+		t.Fatalf("got %+v, want the command %s", refusal, want)
+	}
+	parseSpark(t, "--project . --exclude conf --exclude b*.csv -c spark.sql.ansi.enabled=false sum.py")
+}
+
+func TestSparkSubmit_ReadsOnlyTheProjectsOwnModules(t *testing.T) {
+	const read = `os.getenv("TARGET", "production")`
+	clitest.ChdirWith(t, map[string]string{
+		"job.py": "", "tests/a.py": read, "shop/test/a.py": read, "shop/test_a.py": read, "a_test.py": read, "conftest.py": read,
+		"shop/_vendor/a.py": read, "lib/six.py": read, "lib/six-1.dist-info/RECORD": "six.py,sha256=x,1\n", "lib/latest.py": read,
+	})
+	parseSpark(t, "TARGET=staging --project . --exclude lib/latest.py job.py")
+	for _, line := range []string{"--project . job.py", "--py-files lib/latest.py job.py"} {
+		if _, _, _, err := tryParseSpark(t, "TARGET=staging "+line); err == nil {
+			t.Errorf("%s: got no refusal", line)
 		}
 	}
-	for _, choice := range []string{"--include conf", "--exclude conf", "--exclude b*.csv"} {
-		parseSpark(t, "--project . "+choice+" sum.py")
+}
+
+func TestSparkSubmit_EnvFile(t *testing.T) {
+	clitest.ChdirWith(t, map[string]string{
+		"job.py": `os.getenv("A", "x")`, ".env": "A=1\nDB_PASSWORD=hunter2\nB=1\nC=1\nHEARTH_MASTERS=m", "prod.txt": "A=${A}2",
+	})
+	f, req, stderr := parseSpark(t, "A=shell --env-file .env --env-file prod.txt -e B=2 --unset-env C --project . job.py")
+	want := map[string]string{"A": "12", "DB_PASSWORD": "hunter2", "B": "2", model.EnvEncryptedVariables: "A,DB_PASSWORD"}
+	if !maps.Equal(req.Env, want) || req.Warning() != "" {
+		t.Errorf("got %v and the warning %q, want %v", req.Env, req.Warning(), want)
+	}
+	if _, isLeftOut := f.Python.Contents.Listing.LeftOutAt("prod.txt"); !isLeftOut {
+		t.Error("the project has the file of --env-file, unencrypted")
+	}
+	if !strings.Contains(stderr, "ignoring HEARTH_MASTERS") || !strings.Contains(stderr, "gets A from") || strings.Contains(stderr, "not sending") {
+		t.Errorf("got %q, want warnings about HEARTH_MASTERS and A only", stderr)
+	}
+	if _, _, stderr := parseSpark(t, "--project . job.py"); !strings.Contains(stderr, "add --env-file .env") {
+		t.Errorf("got %q, want an offer of --env-file", stderr)
 	}
 }
 
@@ -172,6 +215,8 @@ func TestSuggestProject_PrintsTheCommandThatWorks(t *testing.T) {
 		{"--project . etl.py", notFound + "conf/local.yml.", "submit --include conf/local.yml --project . etl.py"},
 		{"--project . etl.py", "No module named 'local_settings'", "--include local_settings.py"},
 		{"--project . etl.py", "No such file or directory: 'client.pem'", "--secret file:"},
+		{"--project . etl.py", "KeyError: 'URL'", "submit --env-file conf/.env --project . etl.py"},
+		{"--project . etl.py", "KeyError: 'other'", ""},
 		{"--project . etl.py", "No module named 'library'", "uv add"},
 	} {
 		f, _, _ := parseSpark(t, tc.line)

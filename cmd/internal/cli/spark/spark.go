@@ -38,7 +38,7 @@ type sparkFlags struct {
 	kill, status    string
 	sql             sqlFlags
 
-	fallbacks []string // see checkVariables
+	variables map[string]string // of --env and --env-file
 	keytab    localKeytab
 }
 
@@ -65,7 +65,7 @@ needs no local Java or Spark.
 The command line is that of spark-submit. Options override --conf, which
 overrides the properties files. Without --properties-file, spark-defaults.conf
 is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
-the job receives only the variables that --env names. The cluster's defaults
+the job receives only the variables of --env and --env-file. The cluster's defaults
 ("hearth settings get") apply to the properties that you do not set. Lists such as
 --packages and --secret add to those defaults, and "" clears a list. The rarer
 options of spark-submit, such as --master, --repositories, --status and --kill, are
@@ -112,6 +112,9 @@ worker. See "hearth wait --help" for the exit codes.
 			defer f.Python.Close()
 			req, err := f.request(cmd, s, args)
 			if err != nil {
+				return err
+			}
+			if err := f.refuseBeforeUpload(cmd, s, req); err != nil {
 				return err
 			}
 			if warning := req.Warning(); warning != "" {
@@ -171,8 +174,8 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 // groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags",
-		"module", "class", "name", "chdir", "conf", "properties-file", "spark-version", "env", "unset-env", "secret",
-		"principal", "keytab",
+		"module", "class", "name", "chdir", "conf", "properties-file", "spark-version", "env", "env-file", "unset-env",
+		"secret", "principal", "keytab",
 		"driver-java-options")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "num-executors", "total-executor-cores",
@@ -259,22 +262,22 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		return sparksubmit.Request{}, err
 	}
 	var ps submit.Problems
+	var err error
+	f.variables, err = f.Variables(s)
+	ps.Add(err)
 	req := sparksubmit.Request{
 		MainClass: f.class, Args: args[1:], User: client.UserName(),
 		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
 	}
 	f.Python.HasChdir = req.Properties[sparkconf.Chdir] != "" // it may also come from a file
 	f.chooseWait(cmd, req.Properties)
-	env, err := submit.PassEnv(f.Env, s.Env)
-	ps.Add(err)
-	maps.Copy(req.Env, env)
+	maps.Copy(req.Env, f.variables)
 	req = req.Translate()
 	f.keytab, err = takeKeytab(req.Properties)
 	ps.Add(err)
-	code := f.setProgram(cmd, s, &req, args[0], &ps)
-	if f.module && f.Python.Contents != nil {
-		code = project.ModuleCode(f.Python.Contents.Rules.Dir(), args[0])
-	}
+	ps.Add(f.Python.CheckStartDir(args[0], req.Args))
+	script := f.setProgram(cmd, s, &req, args[0], &ps)
+	f.checkCode(cmd, s, req, script)
 	for _, o := range sparkOptions() {
 		if o.kind == filesOption && req.Properties[o.property] != "" {
 			entries := expandList(req.Properties[o.property])
@@ -286,7 +289,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 	}
 	req.Files, req.Artifacts = f.Local.Inline, f.Local.Artifacts
 	describeLocalHadoop(s.Env, req.Properties)
-	for _, warning := range append(unusedLocalConfig(s.Env, req), f.checkVariables(code, s.Env, req)...) {
+	for _, warning := range unusedLocalConfig(s.Env, req) {
 		cmdutil.Warnf(cmd, "%s", warning)
 	}
 	return req, ps.UsageError(func() error {
@@ -305,9 +308,6 @@ func (f *sparkFlags) sparkSpec(
 	}
 	settings, err := c.Settings(ctx)
 	if err != nil {
-		return model.JobSpec{}, err
-	}
-	if err := f.refuseFallbacks(req, settings.SparkDefaults); err != nil {
 		return model.JobSpec{}, err
 	}
 	if project.IsNotebook(f.Python.Script) {

@@ -28,6 +28,7 @@ type WorkFlags struct {
 	Out        cmdutil.Output
 	Name       string
 	Env        []string
+	envFiles   []string
 	unsetEnv   []string
 	Secrets    []string
 	Python     PythonFlags
@@ -45,7 +46,9 @@ type WorkFlags struct {
 
 	KillOnInterrupt bool
 
-	Local LocalFiles // filled in while the spec is built
+	// These are filled in while the spec is built.
+	Local     LocalFiles
+	fallbacks []string // see CheckVariables
 }
 
 // Bind registers the flags that both submit commands have. retriesDefault describes the default of --retries.
@@ -53,8 +56,10 @@ func (f *WorkFlags) Bind(cmd *cobra.Command, retriesDefault string) {
 	f.bindWaiting(cmd)
 	fs := cmd.Flags()
 	fs.StringVar(&f.Name, "name", "", "job name (default: the program name)")
+	fs.StringArrayVar(&f.envFiles, "env-file", nil,
+		"`file` of environment variables, such as .env, whose values the masters encrypt (repeatable)")
 	fs.StringArrayVar(&f.unsetEnv, "unset-env", nil,
-		"`NAME` of a variable of your shell that the script reads, but the job is to do without (repeatable)")
+		"`NAME` of a variable of your shell that your code reads, but the job is to do without (repeatable)")
 	f.Python.bind(fs)
 	f.Recurring.bind(cmd)
 	fs.BoolVar(&f.supervise, "supervise", false,
@@ -274,8 +279,8 @@ func WrapFlag(name string, err error) error {
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-// PassEnv returns the variables of --env. A bare NAME in list gets its value from own, the local environment.
-func PassEnv(list, own []string) (map[string]string, error) {
+// passEnv returns the variables of --env. A bare NAME in list gets its value from own, the local environment.
+func passEnv(list, own []string) (map[string]string, error) {
 	env := map[string]string{}
 	for _, entry := range list {
 		name, value, found := strings.Cut(entry, "=")

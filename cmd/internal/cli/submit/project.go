@@ -30,7 +30,7 @@ type fileChoices struct{ include, exclude []string }
 
 func (c *fileChoices) bind(fs *pflag.FlagSet) {
 	fs.StringArrayVar(&c.include, "include", nil,
-		"file or directory of the project to send although it is ignored or large (repeatable)")
+		"file or directory of the project to send although it is ignored, or past the size limit (repeatable)")
 	fs.StringArrayVar(&c.exclude, "exclude", nil,
 		"file, directory or pattern such as '*.parquet' to leave out of the project (repeatable)")
 }
@@ -58,8 +58,8 @@ Hearth leaves out what Git ignores, virtual environments and caches, well-known 
 files, links out of the directory, and what --exclude names. --include overrides that,
 but a key file or a link inside an included directory must be included by its own name.
 
-A project with a file over %d MiB, or a directory with over %d MiB of data, is refused
-until --include or --exclude names that data, or Git ignores it.`, project.MaxFileBytes>>20, project.MaxDirBytes>>20),
+A project may have %d MiB in all. Above that, it is refused until --include or
+--exclude names its data, or Git ignores that data.`, project.MaxUnaskedBytes>>20),
 		Example: "  hearth project files\n  hearth project files --include data/sample.parquet --exclude data/raw",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,8 +71,8 @@ until --include or --exclude names that data, or Git ignores it.`, project.MaxFi
 			if err != nil {
 				return err
 			}
-			if err := checkSize(rules, listing); err != nil {
-				cmdutil.Warnf(cmd, "--project would be refused: %s", err)
+			for _, o := range sizeObjections(rules, listing) {
+				cmdutil.Warnf(cmd, "--project would be refused: %s", o.Text)
 			}
 			rules.MarkBrokenNotebooks(listing)
 			view := ProjectView{Dir: rules.Dir(), Entries: listing}
@@ -92,8 +92,6 @@ until --include or --exclude names that data, or Git ignores it.`, project.MaxFi
 func printListing(w io.Writer, listing project.Listing) error {
 	for _, e := range listing {
 		switch {
-		case e.LeftOut == project.TooLarge, e.LeftOut == project.InLargeDir:
-			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "refused", safetext.Line(e.Name), e.LeftOut)
 		case e.LeftOut != "":
 			_, _ = fmt.Fprintf(w, "%10s  %s (%s)\n", "left out", safetext.Line(e.Name), e.LeftOut)
 		case !e.IsDir():
@@ -124,21 +122,30 @@ func projectRules(ctx context.Context, dir string, choices fileChoices) (*projec
 	return rules, nil
 }
 
-// checkSize refuses large data instead of leaving it out, because Python's glob would take the rest for the whole.
-func checkSize(rules *project.Rules, listing project.Listing) error {
-	names := listing.Oversized()
-	if len(names) == 0 {
+// sizeObjections refuses large data instead of leaving it out, because Python's glob would take the rest for the whole.
+func sizeObjections(rules *project.Rules, listing project.Listing) []Objection {
+	paths := rules.Oversized(listing)
+	if len(paths) == 0 {
 		return nil
 	}
-	example := filepath.Join(rules.Dir(), names[0])
-	if top, _ := rules.Find(names[0]); top == path.Clean(names[0]) { // otherwise it means another file here
-		example = top
+	var flags, named []string
+	for _, p := range paths {
+		flags = append(flags, "--include", typedPath(rules, p.Name))
+		named = append(named, fmt.Sprintf("%s (% .1f)", p.Name, decor.SizeB1024(p.Size)))
 	}
-	return fmt.Errorf("too much data in %s: a project is uploaded again after each edit, so a file may have %d MiB "+
-		"and a directory %d MiB or %d files; send each path anyway, as in `--include %s`, or leave it out with "+
-		"`--exclude %[5]s` or in .gitignore (in Python, pass include= or exclude=)",
-		safetext.Line(model.JoinFirst(names, MaxNamedPaths)), project.MaxFileBytes>>20, project.MaxDirBytes>>20,
-		project.MaxDirFiles, safetext.Line(run.QuoteAll([]string{example})))
+	_, bytes := listing.Sent()
+	text := fmt.Sprintf("the project has % .1f, and more than %d MiB needs --include, because it is uploaded again "+
+		"after each edit; send %s with --include, or leave data out with --exclude or in .gitignore",
+		decor.SizeB1024(bytes), project.MaxUnaskedBytes>>20, safetext.Line(model.JoinFirst(named, MaxNamedPaths)))
+	return []Objection{{Text: text, Flags: flags, InPython: "include= or exclude="}}
+}
+
+// typedPath returns the path by which a flag names an entry of the project.
+func typedPath(rules *project.Rules, name string) string {
+	if found, _ := rules.Find(name); found == path.Clean(name) { // otherwise it means another file here
+		return found
+	}
+	return filepath.Join(rules.Dir(), name)
 }
 
 // openProject prepares f.contents. The job's script is always sent, and its siblings can be imported.
@@ -146,6 +153,9 @@ func (f *PythonFlags) openProject(ctx context.Context, env []string) error {
 	rules, err := projectRules(ctx, f.project, f.choices)
 	if err != nil {
 		return err
+	}
+	for _, file := range f.envFiles { // the masters do not encrypt a project
+		rules.Withhold(file)
 	}
 	f.Contents, f.Reader.Project = &project.Archive{Rules: rules}, rules
 	if name, ok := rules.Find(f.Script); ok && isProgramFile(name) {
@@ -169,25 +179,29 @@ func isProgramFile(name string) bool {
 	return path.Ext(name) == ".py" || project.IsNotebook(name) || launch.IsSQLFile(name)
 }
 
-// packProject writes f.archive, and names what stays behind.
+// packProject writes f.Archive, unless the project is too large, and names what stays behind.
 func (f *PythonFlags) packProject(cmd *cobra.Command, packages []project.Package) error {
 	listing, err := f.Contents.Rules.List()
 	if err != nil {
-		return err
-	}
-	if err := checkSize(f.Contents.Rules, listing); err != nil {
 		return err
 	}
 	if !f.forJob { // Jupyter saves notebooks all the time, which would make each version of the project a new one
 		listing = slices.DeleteFunc(listing, func(e project.Entry) bool { return project.IsNotebook(e.Name) })
 	}
 	f.Contents.Rules.MarkBrokenNotebooks(listing)
-	reportLeftOut(cmd, listing)
+	f.Contents.Listing, f.Contents.Packages = listing, packages
+	f.reportLeftOut(cmd)
+	f.Objections = sizeObjections(f.Contents.Rules, listing)
+	if len(f.Objections) > 0 {
+		return nil
+	}
+	if files, bytes := listing.Sent(); bytes > noticeableBytes {
+		cmd.PrintErrf("hearth: packing %s (% .1f)\n", model.Plural(files, "file"), decor.SizeB1024(bytes))
+	}
 	dir, err := f.Reader.TempDir()
 	if err != nil {
 		return err
 	}
-	f.Contents.Listing, f.Contents.Packages = listing, packages
 	if f.forJob { // the masters store a job's archive, and cannot encrypt a part of it
 		f.Contents.Apart = f.Contents.IncludedKeytabs()
 	}
@@ -195,7 +209,18 @@ func (f *PythonFlags) packProject(cmd *cobra.Command, packages []project.Package
 	return f.Contents.Write(f.Archive)
 }
 
-func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
+// noticeableBytes is the size of a project that takes about a second to pack.
+const noticeableBytes = 50 << 20
+
+func (f *PythonFlags) reportLeftOut(cmd *cobra.Command) {
+	listing := slices.DeleteFunc(slices.Clone(f.Contents.Listing), func(e project.Entry) bool {
+		return f.isEnvFile(e) || f.isPassedEnvFile(e)
+	})
+	if files := f.envFilesToOffer(); len(files) > 0 {
+		cmdutil.Warnf(cmd, "not sending %s (%s); to give the job its variables, encrypted, add --env-file %s",
+			safetext.Line(model.JoinFirst(files, MaxNamedPaths)), project.Credentials,
+			safetext.Line(run.QuoteAll(files[:1])))
+	}
 	const include = "to send a path anyway, use --include"
 	for _, kind := range []struct {
 		reason         project.Reason
@@ -215,9 +240,9 @@ func reportLeftOut(cmd *cobra.Command, listing project.Listing) {
 	}
 }
 
-// LoadJob is PythonFlags.load for a job, which gets the project as an artifact.
+// LoadJob is PythonFlags.load for a job, which gets the project as an artifact. The caller must call Refusal.
 func (f *WorkFlags) LoadJob(cmd *cobra.Command, s cmdutil.Streams, script string) error {
-	f.Python.forJob = true
+	f.Python.forJob, f.Python.envFiles = true, f.envFiles
 	if err := f.Python.load(cmd, s, script); err != nil || f.Python.Archive == "" {
 		return err
 	}

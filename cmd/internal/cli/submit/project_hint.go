@@ -57,6 +57,11 @@ func (f *PythonFlags) SuggestProject(cmd *cobra.Command, s cmdutil.Streams, reas
 		}
 		return
 	}
+	if file := f.envFileFor(reason); file != "" {
+		cmd.PrintErrf("hearth: the job lacks the variables of %s; to pass them encrypted, run:\n  %s\n",
+			safetext.Line(file), CommandWith(s, "--env-file", file))
+		return
+	}
 	entry, found := f.leftOutFor(reason)
 	switch {
 	case found && entry.LeftOut == project.Credentials:
@@ -123,8 +128,11 @@ func (f *PythonFlags) leftOutFor(reason string) (project.Entry, bool) {
 	return project.Entry{}, false
 }
 
-// CommandWith returns the running submit command with one more flag, and without any password in it.
-func CommandWith(s cmdutil.Streams, flag, value string) string {
-	args := slices.Insert(slices.Clone(s.Args), slices.Index(s.Args, "submit")+1, flag, value)
-	return safetext.Line("hearth " + run.QuoteAll(model.Redact(args)))
+// CommandWith returns the running command with more flags, and without any password in it.
+func CommandWith(s cmdutil.Streams, flags ...string) string {
+	at := len(s.Args)
+	if i := slices.Index(s.Args, "submit"); i >= 0 { // its last arguments are the program's
+		at = i + 1
+	}
+	return safetext.Line("hearth " + run.QuoteAll(model.Redact(slices.Insert(slices.Clone(s.Args), at, flags...))))
 }

@@ -21,6 +21,7 @@ type PythonFlags struct {
 	project, Requirements, version string
 	choices                        fileChoices
 	forJob                         bool
+	envFiles                       []string // the values of --env-file
 	// HasChdir is set before load if a Spark job runs in the directory of --chdir, and not in its project.
 	HasChdir bool
 
@@ -29,7 +30,8 @@ type PythonFlags struct {
 	Script     string
 	PySpark    string // see requirements.Reader.PySpark
 	Reader     requirements.Reader
-	temporary  LocalFiles // the uploads that Close removes
+	Objections []Objection // the submit commands add their own
+	temporary  LocalFiles  // the uploads that Close removes
 
 	// These are set by load if there is a project.
 	Contents        *project.Archive
@@ -116,6 +118,9 @@ func PythonCommand(s cmdutil.Streams, cmd *cobra.Command, python *PythonFlags, c
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		defer python.Close()
 		if err := python.load(cmd, s, ""); err != nil {
+			return err
+		}
+		if err := refusal(cmd, s, python.Objections); err != nil {
 			return err
 		}
 		uploadAndCall := func(_ context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {

@@ -4,18 +4,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/cmd/internal/codescan"
 	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/cmd/internal/requirements"
 	"github.com/hearthd/hearth/internal/usertext"
 )
-
-// quotedPath matches a string literal that may be a relative path or a glob. It skips one that follows a "/" or a
-// comma, as in Path(__file__).parent / "conf.yml", because the program then chooses the directory itself.
-var quotedPath = regexp.MustCompile(`[(=]\s*["']([\w*][^"'\n]*)["']`)
 
 // CheckStartDir fails if a job that is submitted from a subdirectory of its project would silently read other files
 // than the program does here, because the job starts at the top. It finds the paths among the arguments and in the
@@ -33,10 +29,7 @@ func (f *PythonFlags) CheckStartDir(script string, args []string) error {
 		text, _ = usertext.ReadFileBytes(script, requirements.MaxScriptBytes) // the submission reports the error
 	}
 	paths := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return filepath.Clean(arg) == script })
-	for _, m := range quotedPath.FindAllSubmatch(text, -1) {
-		paths = append(paths, string(m[1]))
-	}
-	for _, path := range paths {
+	for _, path := range append(paths, codescan.QuotedPaths(string(text))...) {
 		// "*" is rarely a path, as in select("*").
 		if !filepath.IsLocal(path) || strings.Trim(path, "*./") == "" {
 			continue

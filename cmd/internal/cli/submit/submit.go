@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/codescan"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
@@ -103,14 +104,15 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 			if err := f.Python.CheckStartDir(script, args); err != nil {
 				return cmdutil.Usagef("%v", err)
 			}
-			reads := f.commandFallbacks(args)
+			python, shell := f.commandCode(args)
 			args = f.Python.relocateScript(args, script)
 			spec, err := f.spec(cmd.Context(), cmd.Flags(), s, args)
 			if err != nil {
 				return err
 			}
-			taken := f.FallbacksTaken(reads, s.Env, launch.ParseEnv(spec.Command.Env), spec.Secrets)
-			if err := FallbackError(taken); err != nil {
+			f.CheckVariables(cmd, s, append(f.Python.OwnModules(), python), codescan.ShellFallbacks(shell),
+				launch.ParseEnv(spec.Command.Env), spec.Secrets)
+			if err := f.Refusal(cmd, s, func(string) bool { return false }); err != nil {
 				return err
 			}
 			if warning := sparkScriptWarning(args, spec.Command.Env); warning != "" {
@@ -163,7 +165,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
 	cmdutil.GroupFlags(cmd, "File and environment flags",
-		"env", "unset-env", "secret", "file", "chdir", "private-dir",
+		"env", "env-file", "unset-env", "secret", "file", "chdir", "private-dir",
 		"project", "include", "exclude", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
@@ -247,7 +249,7 @@ func (f *submitFlags) request(fs *pflag.FlagSet, s cmdutil.Streams, argv []strin
 		Disconnect: f.disconnect, Replace: f.Recurring.Replace, Notify: f.Recurring.Notify,
 	}
 	var err error
-	in.Env, err = PassEnv(f.Env, s.Env)
+	in.Env, err = f.Variables(s)
 	ps.Add(err)
 	in.Secrets, err = model.ParseSecrets(f.Secrets...)
 	ps.Add(WrapFlag("--secret", err))

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
@@ -135,20 +136,23 @@ func (l *LocalFiles) upload(ctx context.Context, c *client.Client, out io.Writer
 	return nil
 }
 
-// uploadProgress prints a line when a file starts to be sent, and draws a bar on a terminal.
+const progressInterval = 10 * time.Second
+
+// uploadProgress prints a line when a file starts to be sent, and draws a bar on a terminal. Elsewhere,
+// it prints another line every progressInterval.
 type uploadProgress struct {
 	out      io.Writer
 	terminal bool
 	file     client.LocalFile
 
-	started bool
+	printed time.Time // zero until the first line
 	box     *mpb.Progress
 	bar     *mpb.Bar
 }
 
 func (p *uploadProgress) update(sent int64) {
-	if !p.started {
-		p.started = true
+	if p.printed.IsZero() {
+		p.printed = time.Now()
 		name := filepath.Base(p.file.Path)
 		_, _ = fmt.Fprintf(p.out, "hearth: uploading %s (% .1f)\n", name, decor.SizeB1024(p.file.Size))
 		if p.terminal {
@@ -160,6 +164,10 @@ func (p *uploadProgress) update(sent int64) {
 	}
 	if p.bar != nil {
 		p.bar.SetCurrent(sent)
+	} else if time.Since(p.printed) >= progressInterval {
+		p.printed = time.Now()
+		_, _ = fmt.Fprintf(p.out, "hearth: uploaded % .1f of % .1f\n",
+			decor.SizeB1024(sent), decor.SizeB1024(p.file.Size))
 	}
 }
 

@@ -1,12 +1,9 @@
-package project
+package codescan
 
 import (
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/hearthd/hearth/internal/usertext"
 )
 
 // This file finds the environment variables that a script evidently reads.
@@ -43,8 +40,16 @@ var (
 
 const pythonString = `"""(?s:\\.|[^\\])*?"""|'''(?s:\\.|[^\\])*?'''|"(?:\\(?s:.)|[^"\\\n])*"|'(?:\\(?s:.)|[^'\\\n])*'`
 
+// mayReadVariables spares most modules of a project the regular expressions, which are far slower.
+func mayReadVariables(code string) bool {
+	return strings.Contains(code, "getenv") || strings.Contains(code, "environ")
+}
+
 // Variables returns the sorted names of the environment variables that Python code evidently uses.
 func Variables(code string) (names []string) {
+	if !mayReadVariables(code) {
+		return nil
+	}
 	for _, m := range slices.Concat(variableRead.FindAllStringSubmatch(code, -1),
 		readWithFallback.FindAllStringSubmatch(code, -1)) {
 		names = append(names, m[1])
@@ -55,6 +60,9 @@ func Variables(code string) (names []string) {
 
 // PythonFallbacks returns the reads with a fallback in Python code, except in its comments and strings.
 func PythonFallbacks(code string) (reads []FallbackRead) {
+	if !mayReadVariables(code) {
+		return nil
+	}
 	texts := pythonText.FindAllStringIndex(code, -1)
 	for _, at := range readWithFallback.FindAllStringIndex(code, -1) {
 		isText := slices.ContainsFunc(texts, func(text []int) bool {
@@ -81,17 +89,4 @@ func ShellFallbacks(code string) (reads []FallbackRead) {
 		}
 	}
 	return reads
-}
-
-// ModuleCode returns the file that `python -m` would run from dir or its src, or "" if the module is a library's.
-func ModuleCode(dir, module string) string {
-	name := strings.ReplaceAll(module, ".", "/")
-	for _, root := range []string{dir, filepath.Join(dir, "src")} {
-		for _, file := range []string{name + "/__main__.py", name + ".py"} {
-			if data, err := usertext.ReadFileBytes(filepath.Join(root, file), MaxFileBytes); err == nil {
-				return usertext.Lenient(data)
-			}
-		}
-	}
-	return ""
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/clitest"
-	"github.com/hearthd/hearth/spark/jvm"
 )
 
 func TestSparkSubmit_RefusesOnlySubmitArgsThatChangeResults(t *testing.T) {
@@ -28,12 +27,5 @@ func TestSparkSubmit_RefusesOnlySubmitArgsThatChangeResults(t *testing.T) {
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)
 		}
-	}
-}
-
-func TestResultProperties_AreTheSameInPython(t *testing.T) {
-	python := strings.ReplaceAll(string(jvm.PythonClient().Data), "\"\n    r\"", "")
-	if !strings.Contains(python, resultProperties) {
-		t.Errorf("hearth_spark.py lacks %s", resultProperties)
 	}
 }
