@@ -173,6 +173,10 @@ func checkSize(spec *model.JobSpec, props map[string]string) error {
 
 // checkProperties rejects the properties that would have no effect, or must not be stored.
 func checkProperties(props map[string]string) error {
+	if scratch, _ := strconv.ParseBool(props[sparkconf.Scratch]); scratch && props[sparkconf.Chdir] != "" {
+		return fmt.Errorf("%w: a server has either %s, a directory that lasts, or %s, one that ends with it; "+
+			"remove one of them", model.ErrInvalid, sparkconf.Chdir, sparkconf.Scratch)
+	}
 	for _, name := range slices.Sorted(maps.Keys(props)) {
 		switch {
 		case !strings.HasPrefix(name, "spark."):

@@ -111,6 +111,17 @@ func TestTemplate_RejectsBadProperties(t *testing.T) {
 	}
 }
 
+func TestTemplate_RejectsChdirWithScratch(t *testing.T) {
+	own := map[string]string{"spark.hearth.scratch": "true"}
+	if _, err := (Template{}).Spec("ann", own, siteWith("4.0.1")); err != nil {
+		t.Fatal(err)
+	}
+	own["spark.hearth.chdir"] = "/shared/shop"
+	if _, err := (Template{}).Spec("ann", own, siteWith("4.0.1")); !errors.Is(err, model.ErrInvalid) {
+		t.Errorf("got error %v, want ErrInvalid", err)
+	}
+}
+
 func TestTemplate_TakesClusterDefaults(t *testing.T) {
 	site := siteWith("4.0.1", "3.5.10")
 	site.Settings.SparkDefaults = map[string]string{

@@ -57,3 +57,8 @@ func read(path string) []byte {
 	data, _ := embedded.ReadFile(path) // TestFiles_AreEmbedded checks the paths
 	return data
 }
+
+// UnsentFile is the file with which the driver of a job without a project refuses an append to the submitter's data.
+// It has a line for each directory in the submitter's current one, with the CRC-32 of its name in hexadecimal, so that
+// the masters store no names. The line "*" stands for any name.
+const UnsentFile = ".hearth-unsent"

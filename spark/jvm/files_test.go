@@ -35,7 +35,7 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 // A rename on one side would otherwise fail only with real Spark.
 func TestNames_AreTheSameInGo(t *testing.T) {
 	onlyInJava := []string{
-		".hearth-deleted", ".hearth-downloads", ".hearth-marker-", "hearth-allocation", "hearth-progress", "hearth-warm-up",
+		".hearth-downloads", ".hearth-marker-", "hearth-allocation", "hearth-progress", "hearth-warm-up",
 		"hearth-tokens", "hearth-stages", ".hearth-python-line",
 	}
 	var goSource strings.Builder
@@ -75,4 +75,44 @@ func readAll(t *testing.T, pattern string) string {
 		}
 	}
 	return string(text)
+}
+
+// The rules of DESIGN.md can be tested without Spark only as long as the classes form layers.
+func TestFilesPackage_HasNoDependencyCycle(t *testing.T) {
+	jar, err := zip.NewReader(bytes.NewReader(AgentJar()), int64(len(AgentJar())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	class := regexp.MustCompile(`io/hearthd/spark/files/([A-Z][A-Za-z]*)`) // also matches its inner classes
+	uses := map[string][]string{}
+	for _, file := range jar.File {
+		user := class.FindStringSubmatch(file.Name)
+		if user == nil {
+			continue
+		}
+		code, err := fs.ReadFile(jar, file.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, used := range class.FindAllStringSubmatch(string(code), -1) {
+			if used[1] != user[1] && !slices.Contains(uses[user[1]], used[1]) {
+				uses[user[1]] = append(uses[user[1]], used[1])
+			}
+		}
+	}
+	if !slices.Contains(uses["WritePolicy"], "JobDirectory") {
+		t.Fatalf("got the dependencies %v, want WritePolicy to use JobDirectory", uses)
+	}
+	var visit func(path []string, name string)
+	visit = func(path []string, name string) {
+		if slices.Contains(path, name) {
+			t.Fatalf("cycle: %v", append(path, name))
+		}
+		for _, used := range uses[name] {
+			visit(append(path, name), used)
+		}
+	}
+	for name := range uses {
+		visit(nil, name)
+	}
 }

@@ -57,9 +57,6 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	if !j.stock {
 		j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
-		if recurs(&o.Spec, props) {
-			j.env[recursVar] = "true"
-		}
 		// Spark does not create the directory.
 		files = append(files, model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600}, jvm.PythonMain())
 	}

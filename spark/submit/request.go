@@ -238,6 +238,7 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty, RetriesProperty,
 		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty, sparkconf.TablesDir, sparkconf.Chdir,
+		sparkconf.Scratch,
 	}
 	if err := sparkconf.CheckTablesDir(r.Properties); err != nil {
 		return err

@@ -53,6 +53,7 @@ _has_other_python: dict[Request, bool] = {}
 def connect(
     *,
     chdir: StrPath | None = None,
+    scratch: bool = False,
     project: StrPath | None = None,
     include: Sequence[StrPath] | StrPath = (),
     exclude: Sequence[StrPath] | StrPath = (),
@@ -75,9 +76,12 @@ def connect(
     Args:
         chdir: A directory on storage that the workers share. Spark's and your UDFs' relative paths start there, and
             what they write there lasts. With `"."`, your Python and Spark see each other's files.
-        project: A directory whose modules, files and dependencies your queries and UDFs use. The server gets a copy,
-            and what Spark writes there stays on the cluster until you `download` it. If the current directory lies
-            within the project, Spark's relative paths start there, so each such directory gets its own server.
+        scratch: Whether Spark may write to relative paths in the server's own directory. Your Python neither sees
+            nor deletes those files, and they end with the server unless you `download` them. Without `chdir` or
+            `scratch`, Spark writes only tables and to shared storage.
+        project: A directory whose modules, files and dependencies your queries and UDFs use. The server gets a copy.
+            If the current directory lies within the project, Spark's relative paths start there, so each such
+            directory gets its own server.
         include: Files or directories of the project to send although they are large, or Git ignores them.
         exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
         requirements: A requirements file or a `pylock.toml`, for your UDFs.
@@ -117,6 +121,7 @@ def connect(
         pin(chosen)
     flags = _cli.flags(project=with_extras, requirements=requirements and _absolute(requirements), queue=queue)
     flags += _cli.flags(conf=conf) if isinstance(conf, Mapping) else _cli.flags(properties_file=_absolute(conf))
+    flags += _cli.flags(scratch=True) if scratch else []
     flags += _cli.secret_flags(secrets) + _cli.path_flags(include=include, exclude=exclude)
     # Links stay, because the workers may have only the link's path.
     shared = str(Path(chdir).expanduser().absolute()) if chdir else None
@@ -145,6 +150,7 @@ def download(path: StrPath, *, out: StrPath | None = None, force: bool = False, 
 
     Example:
         ```python
+        spark = hearth_spark.connect(scratch=True)
         spark.range(5).write.parquet("out/numbers")
         pandas.read_parquet(hearth_spark.download("out/numbers"))
         ```

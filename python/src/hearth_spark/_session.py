@@ -9,7 +9,6 @@ import subprocess
 import sys
 import threading
 import time
-import uuid
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -30,7 +29,6 @@ from pyspark.sql.udtf import AnalyzeResult
 from . import _process
 from ._advice import remedy
 from ._cluster import Cluster
-from ._deletions import Deletions
 from ._errors import HearthError
 from ._failover import FailoverChannel
 from ._log import log
@@ -50,10 +48,8 @@ CHANNEL_OPTIONS = [
 MAX_ENTRIES_TO_CHECK = 6_000
 CHECK_SECONDS = 1.0
 
-# Notebooks.java refuses to append to the output of another process.
-_PROCESS_ID = uuid.uuid4().hex
-
-_deletions = Deletions()
+# Matches the JVM's stack trace of a read or a write that Hearth has refused: it is empty, or starts in that package.
+_REFUSAL = re.compile(r"\s*$|(.*\n\s*at )?io\.hearthd\.spark\.files\.")
 
 _warned_of_catalog = False
 
@@ -126,7 +122,6 @@ class Session:
     def _send_first_requests(self, archive: Path) -> None:
         try:
             self._started_ms = self._ask("clock")["ms"]
-            self.spark.conf.set("spark.hearth.process", f"{_PROCESS_ID}-{os.getpid()}")  # a fork has the same ID
             self.end_orphans()
             if self.project:  # Sessions.java finds the copies of the archive by this name
                 named = archive.rename(archive.with_name(f"project-{self.spark.client._server_session_id}.zip"))
@@ -178,11 +173,10 @@ class Session:
         with self._project_lock:
             if not self.project:
                 return
-            changes, deleted = self.project.changes(), _deletions.in_project(self.project.directory)
-            if not changes and not deleted:
+            changes = self.project.changes()
+            if not changes:
                 return
-            self._ask("report", files=changes, deleted=deleted)
-            _deletions.forget(self.project.directory, deleted)
+            self._ask("report", files=changes)
             edits = self.edits | self.project.edits(changes)
             edits |= {name: now is not None for name, now in changes.items() if name in edits}
             if edits != self.edits:  # changes.py reads this setting. A running stream keeps its old value.
@@ -194,8 +188,7 @@ class Session:
     def _check_project(self) -> None:
         if self.project is None:
             return
-        checked_recently = len(self.project) > MAX_ENTRIES_TO_CHECK and time.monotonic() < self._next_check
-        if checked_recently and not _deletions.in_project(self.project.directory):
+        if len(self.project) > MAX_ENTRIES_TO_CHECK and time.monotonic() < self._next_check:
             return
         self.report_changes()
         self._next_check = time.monotonic() + CHECK_SECONDS
@@ -206,9 +199,9 @@ class Session:
 
     def _start_query(self, start: Callable[..., Any], request: Any, *args: Any, **kwargs: Any) -> Any:
         self._check_project()
-        if self.project:  # Project.java refuses the files that have changed since this version
+        if self.project:  # JobDirectory.java refuses the files that have changed since this version
             request.tags.append("hearth-project-" + str(self._project_version))
-        if self._edited_module:  # Notebooks.java refuses the query if it runs Python
+        if self._edited_module:  # SqlRules.java refuses the query if it runs Python
             request.tags.append("hearth-edited-" + quote(self._edited_module))
         self._check_new_stream(request.plan.command.write_stream_operation_start)
         return start(request, *args, **kwargs)
@@ -238,8 +231,6 @@ class Session:
         written = self._ask("output", since=self._started_ms, known=list(announced))["paths"]
         names = _whole_datasets(written)
         announced.update(names)
-        if names and self.project:
-            _deletions.watch([self.project.directory / name for name in names])
         if names:
             paths = [self._for_spark(name) for name in names]
             calls = some([f'hearth_spark.download("{path}")' for path in paths])
@@ -273,6 +264,8 @@ class Session:
             message = error._message
             if "SESSION_CHANGED" in message:  # PySpark may swallow this, and then only says NO_ACTIVE_SESSION
                 log.warning("%s", message.partition("SESSION_CHANGED] ")[2] or message)
+            if _REFUSAL.match(getattr(error, "_stacktrace", None) or ""):
+                vars(error)["_display_stacktrace"] = False  # the message says all
             advice = remedy(message, self.project.directory if self.project else None, self.chdir)
             if advice not in message:
                 error._message = f"{message}\nhearth: {advice}"

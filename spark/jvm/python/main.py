@@ -15,9 +15,6 @@ OWN_DIR = os.path.dirname(os.path.abspath(__file__))
 # launch.NoExceptionFile.
 NO_EXCEPTION_FILE = os.path.join(OWN_DIR, ".hearth-no-exception")
 
-# EarlierRuns.java reads this record.
-DELETED_FILE = os.path.join(OWN_DIR, ".hearth-deleted")
-
 # The worker reports this note while the driver runs. FailedThreads.java writes it for a thread of the JVM.
 FAILED_THREAD_FILE = os.path.join(OWN_DIR, ".hearth-failed-thread")
 
@@ -86,24 +83,6 @@ def record_lines():
     _thread.start_new_thread(sample, ())  # a program that joins all of threading.enumerate() does not see it
 
 
-def record_deletions():
-    """Lets a scheduled or supervised job append to a dataset that it has first removed with shutil.rmtree."""
-    directory = os.path.dirname(DELETED_FILE)
-
-    def hook(event, arguments):
-        if event != "shutil.rmtree" or not isinstance(arguments[0], (str, bytes, os.PathLike)):
-            return
-        path = os.path.abspath(os.fsdecode(arguments[0]))
-        if path.startswith(directory + "/"):
-            try:
-                with open(DELETED_FILE, "ab") as record:
-                    record.write(os.fsencode(path) + b"\0")
-            except OSError:
-                pass  # the append is refused instead
-
-    sys.addaudithook(hook)
-
-
 def keep_keys_out_of_log():
     """At DEBUG, Py4J logs each call to the JVM with its arguments, such as a key in builder.config()."""
     import logging
@@ -168,8 +147,6 @@ def run():
     mark_no_exception(True)
     note_failed_threads()
     record_lines()
-    if "_HEARTH_RECURS" in os.environ and hasattr(sys, "addaudithook"):
-        record_deletions()
     try:
         with open(path, "rb") as script:
             code = compile(script.read(), path, "exec", dont_inherit=True)

@@ -327,10 +327,10 @@ func TestSparkDeployment_ConnectTablesAndModels(t *testing.T) {
 		r := newConnectRig(t, s, conf)
 		unconfigured := r.connectClient(t, ann)
 		unconfigured.Want(t, `spark.range(3).write.saveAsTable("t"); spark.table("t").count()`, "3")
-		unconfigured.Want(t, `spark.range(3).write.parquet("relative"); spark.read.parquet("relative").count()`, "3")
-		wantTraceback(t, unconfigured, `spark.range(3).write.csv("/tmp/unshared")`, "use a relative path")
+		wantTraceback(t, unconfigured, `spark.range(3).write.parquet("relative")`, "cannot write to the relative path 'relative'")
+		wantTraceback(t, unconfigured, `spark.range(3).write.csv("/tmp/unshared")`, "with its driver; use storage that all hosts share")
 		wantMatches(t, r.client.shell(t, ann, "hearth job download "+string(r.jobs(t)[0].ID)),
-			`^((relative|spark-warehouse/t)/(_SUCCESS|part-\S+)\n){4,}$`)
+			`^(spark-warehouse/t/(_SUCCESS|part-\S+)\n){2,}$`)
 
 		shared := r.tempDir(t)
 		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Save tables", "properties")[0]

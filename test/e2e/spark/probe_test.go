@@ -268,7 +268,7 @@ var intendedDifferences = []difference{
 	{"writes an event log by default", `driver (property spark.plugins.defaultList|variable _HEARTH_EVENT_LOG_LIMIT): <none>|` +
 		`executor property spark.eventLog.\S+: <none>`},
 	{"serves its directory to executors", `executor property spark.plugins.(defaultList|internal.conf.io.hearthd.spark.HearthPlugin.(dir|temp)): <none>`},
-	{"adds an entry to `spark.sql.extensions`", `executor property spark.sql.extensions: <none> -> "io.hearthd.spark.files.ProjectRules"$`},
+	{"adds an entry to `spark.sql.extensions`", `executor property spark.sql.extensions: <none> -> "io.hearthd.spark.files.SqlRules"$`},
 	{"The HTTP API's `env` also reaches executors", `^http-api: (\w+ property spark.executorEnv.|executor variable )(APP_ENV|HADOOP_CONF_DIR): <none>`},
 	{"The HTTP API's `env` also reaches executors", `^http-api: executor class path: "CONF/:JARS" -> "CONF/:JARS:TEMP/"$`}, // HADOOP_CONF_DIR
 	{"masks those values", `^http-api: \w+ property spark.redaction.regex: <none>`},

@@ -42,7 +42,6 @@ func (r *rig) checkProjectFiles(t *testing.T, absolute string) {
 	job.Succeed(t)
 	r.inProject(t, "cp -r . ../replaced; cd ../replaced; ~/venv/bin/hearth job download --force --out . project_files.py "+paths+"\n"+
 		projectFiles+"compare - "+paths).Succeed(t)
-	r.inProject(t, submit+"--supervise --retries 0 /etc/project_files.py supervised").Succeed(t)
 
 	notebook := r.inProject(t, projectFiles+"notebook /etc/project.conf")
 	for _, step := range []string{"left out", "output", "absolute path is " + absolute, "unchanged", "downloads", "changes"} {
@@ -76,13 +75,14 @@ func TestSparkDeployment_OneVersionOfEachFile(t *testing.T) {
 		r := newConnectRig(t, s, quickServers(t))
 		r.separateDriversFromExecutors(t)
 		r.client.write(t, "/etc/versions.conf", "spark.ui.enabled=false\nspark.sql.shuffle.partitions=1\nspark.cores.max=2\n"+
-			"spark.task.maxFailures=1\nspark.pyspark.python="+e2e.ConnectPython(t)+"\n")
+			"spark.hadoop.fs.permissions.umask-mode=000\nspark.task.maxFailures=1\nspark.pyspark.python="+e2e.ConnectPython(t)+"\n")
 		r.client.write(t, "/etc/versions.py", e2e.ReadText(t, e2e.RepoPath("test/e2e/spark/testdata/versions.py")))
 		r.inProject(t, e2e.WheelScript(t, r.shared, "connect")+linkPySpark(rigSparkHome(s))+changingProject).Succeed(t)
 		for mode, script := range map[string]string{
-			"local":    "~/venv/bin/python /etc/versions.py local -",
-			"job":      "~/venv/bin/hearth spark submit --follow --project . --exclude orders --properties-file /etc/versions.conf /etc/versions.py job -",
-			"notebook": "~/venv/bin/python /etc/versions.py notebook /etc/versions.conf",
+			"local": "~/venv/bin/python /etc/versions.py local -",
+			"job": "~/venv/bin/hearth spark submit --follow --project . --exclude orders --properties-file /etc/versions.conf " +
+				"-c spark.hadoop.fs.file.impl=org.apache.hadoop.fs.LocalFileSystem -c spark.hadoop.fs.file.impl.disable.cache=true /etc/versions.py job -",
+			"notebook": "~/venv/bin/python /etc/versions.py notebook /etc/versions.conf " + r.shared,
 			"files": "echo '<configuration><property><name>fs.defaultFS</name><value>hdfs://nn</value></property></configuration>' >core-site.xml\n" +
 				"HADOOP_CONF_DIR=$PWD ~/venv/bin/hearth spark submit --files rate.txt,same.txt --properties-file /etc/versions.conf /etc/versions.py files -",
 		} {
@@ -90,7 +90,7 @@ func TestSparkDeployment_OneVersionOfEachFile(t *testing.T) {
 				p := r.inProject(t, "cp -r . ../"+mode+"; cd ../"+mode+"\n"+script)
 				p.AwaitLog(t, "ok rewritten") // each wait has its own timeout
 				if mode == "notebook" {
-					p.AwaitLog(t, "ok 6 in kept")
+					p.AwaitLog(t, "ok tables")
 				}
 				p.Succeed(t)
 			})

@@ -58,28 +58,29 @@ func TestSparkDeployment_NothingPretendsToLast(t *testing.T) {
 		const submit = "hearth spark submit --project shop --properties-file /etc/writes.conf "
 		r.runCases(t, "cd local; "+rigSparkHome(s)+"/bin/spark-submit --master local --properties-file /etc/writes.conf "+
 			"writes.py local "+r.shared)
-		r.runCases(t, submit+"--name nightly --schedule @yearly shop/writes.py scheduled "+r.shared+
+		r.runCases(t, submit+"--name nightly --schedule @yearly -c spark.hearth.scratch=true shop/writes.py scheduled "+r.shared+
 			"; hearth schedule run --follow nightly")
 		r.runCases(t, "hearth schedule run --follow nightly")
-		// A user sets the variable to fill one day by hand.
-		r.runCases(t, submit+"--env HEARTH_SCHEDULED_TIME=2026-01-02T12:00:00Z shop/writes.py manual "+r.shared)
+		r.runCases(t, submit+"shop/writes.py manual "+r.shared)
 	})
 }
 
-// The test follows the advice in the error, on hearth dev.
+// The job also has a local file system of its own, which must turn no check off.
+func TestSparkDeployment_AppendNeedsTheSubmittersData(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newWritesRig(t, s)
+		r.runCases(t, "cd shop; mkdir -p data/history spark-warehouse/kept; hearth spark submit --properties-file /etc/writes.conf "+
+			"-c spark.hadoop.fs.file.impl=org.apache.hadoop.fs.RawLocalFileSystem writes.py unsent "+r.shared)
+	})
+}
+
 func TestSparkDeployment_ScheduledTablesOnDev(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newRigHosts(t, rigOptions{installs: []e2e.SparkInstall{s}})
 		r.inProject(t, "SPARK_HOME="+rigSparkHome(s)+" exec hearth dev").AwaitLog(t, "The cluster is ready")
-		const schedule = "hearth spark submit --name daily --schedule @yearly "
-		got := r.inProject(t, `echo "CREATE TABLE IF NOT EXISTS revenue (amount INT); INSERT INTO revenue VALUES (42);
-			SELECT 'rows', count(*) FROM revenue;" >daily.sql
-			`+schedule+"daily.sql; ! hearth schedule run --follow daily").Succeed(t)
-		setting := regexp.MustCompile(`--conf (\S+)=DIR`).FindStringSubmatch(got)
-		if setting == nil {
-			t.Fatalf("the refusal names no setting:\n%s", e2e.Clip(got))
-		}
-		r.inProject(t, "mkdir ~/tables; "+schedule+"--conf "+setting[1]+"=$HOME/tables daily.sql").Succeed(t)
+		r.inProject(t, `echo "CREATE TABLE IF NOT EXISTS revenue (amount INT); INSERT INTO revenue VALUES (42);
+			SELECT 'rows', count(*) FROM revenue;" >daily.sql; mkdir ~/tables
+			hearth spark submit --name daily --schedule @yearly --conf spark.hearth.tablesDir=$HOME/tables daily.sql`).Succeed(t)
 		for _, want := range []string{`rows\t1\n`, `rows\t2\n`} {
 			wantMatches(t, r.inProject(t, "hearth schedule run --follow daily").Succeed(t), want)
 		}

@@ -157,6 +157,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	req.Properties = map[string]string{}
 	var conf, secrets []string
 	var file string
+	var scratch bool
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if file != "" {
 			if err := loadProperties(req.Properties, file); err != nil {
@@ -170,6 +171,12 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 				return fmt.Errorf("--conf %q: want spark.KEY=VALUE", key)
 			}
 			req.Properties[key] = value
+		}
+		if cmd.Flags().Changed("scratch") {
+			req.Properties[sparkconf.Scratch] = "" // which removes a saved one
+			if scratch {
+				req.Properties[sparkconf.Scratch] = "true"
+			}
 		}
 		if err := addSecrets(req.Properties, secrets); err != nil {
 			return err
@@ -186,6 +193,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	fs.VarP(confValue{list: &conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
 	fs.StringArrayVar(&secrets, "secret", nil, sparkSecretUsage+`; replaces any earlier list, and "" clears it`)
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
+	fs.BoolVar(&scratch, "scratch", false, "let Spark write to relative paths, whose files end with the server")
 	fs.BoolVar(&req.IgnoreSaved, "ignore-saved", false, "neither use nor change the saved properties, like connect()")
 	if req.Restart {
 		fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
@@ -299,7 +307,9 @@ func addConnectProject(
 func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
-	properties := []string{"chdir", "conf", "properties-file", "secret", "principal", "keytab", "ignore-saved"}
+	properties := []string{
+		"chdir", "scratch", "conf", "properties-file", "secret", "principal", "keytab", "ignore-saved",
+	}
 	if cmd.Name() == "restart" {
 		properties = append(properties, "unset", "reset")
 	}

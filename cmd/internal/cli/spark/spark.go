@@ -288,6 +288,9 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		}
 	}
 	req.Files, req.Artifacts = f.Local.Inline, f.Local.Artifacts
+	if f.startsWithoutUsersFiles(req.Properties) {
+		req.Files = append(req.Files, unsentDirectories(".", req.Properties["spark.archives"])...)
+	}
 	describeLocalHadoop(s.Env, req.Properties)
 	for _, warning := range unusedLocalConfig(s.Env, req) {
 		cmdutil.Warnf(cmd, "%s", warning)

@@ -72,7 +72,7 @@ func TestSparkSubmit_TranslatesBeforeItShips(t *testing.T) {
 	})
 	_, req, _ := parseSpark(t, "SPARK_HOME=. --files b.csv -c spark.yarn.appMasterEnv.STAGE=prod --num-executors 3 --executor-cores 2 file:/app.py")
 	got := []any{req.Properties["spark.files"], len(req.Files), req.Env["STAGE"], req.Properties["spark.cores.max"], req.Warning()}
-	if diff := cmp.Diff([]any{"./b.csv,./rates", 2, "prod", "6", ""}, got); diff != "" {
+	if diff := cmp.Diff([]any{"./b.csv,./rates", 3, "prod", "6", ""}, got); diff != "" { // one file lists conf/
 		t.Errorf("files, uploads, variable, cores and warning (-want +got):\n%s", diff)
 	}
 }

@@ -29,7 +29,7 @@ def edit(version):
 
 
 def connect():
-    return hearth_spark.connect(project=".")
+    return hearth_spark.connect(project=".", scratch=True)
 
 
 def versions():

@@ -1,6 +1,6 @@
 """Checks what becomes of a project's files. Each mode prints "ok STEP" after each of its steps.
 
-usage: project_files.py fill|local|notebook|other PROPERTIES_FILE, or job|supervised, or compare - PATH...
+usage: project_files.py fill|local|notebook|other PROPERTIES_FILE, or job, or compare - PATH...
 
 "fill" creates the project in the current directory, and "local" writes to a copy of it in ../expected. Both use a local
 Spark. Delta Lake is tested if the properties name it.
@@ -19,7 +19,7 @@ from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 
 MODE, PROPERTIES = (sys.argv[1:] + [None])[:2]
-NOT_SENT, OUTDATED, ON_LAPTOP = "was not sent with the project", "call connect() again", "first move or delete your version"
+NOT_SENT, OUTDATED = "was not sent with the project", "call connect() again"
 
 
 def want(got, wanted):
@@ -164,20 +164,15 @@ def check_left_out():
         refused["replaceWhere"] = lambda: one.write.format("delta").mode("overwrite").option("replaceWhere", "day = 1").save("data/delta")
     if MODE == "job":
         refused["RDD"] = lambda: spark.sparkContext.textFile("parts/*").count()
-    # A notebook may not write where the laptop has data, whether that was sent or not.
-    writes = "stream's checkpoint", "stream's sink", "append", "dynamic overwrite", "replaceWhere"
-    for_writes = NOT_SENT if MODE == "job" else ON_LAPTOP
     for what, action in refused.items():
-        want_refused(what, action, for_writes if what in writes else NOT_SENT)
+        want_refused(what, action, NOT_SENT)
 
     spark.sql("CREATE TABLE parts(id STRING, p INT) USING csv PARTITIONED BY (p) LOCATION '%s/parts'" % directory())
-    want_refused("static overwrite", lambda: spark.sql("INSERT OVERWRITE parts PARTITION (p=1) SELECT 'x'"), for_writes)
+    want_refused("static overwrite", lambda: spark.sql("INSERT OVERWRITE parts PARTITION (p=1) SELECT 'x'"), NOT_SENT)
     want(spark.read.csv("parts/p=1").count(), 1)  # the refusal has deleted nothing
     if MODE == "job":
         check_written_by_python()
-        check_overwrites()
-    else:
-        check_laptops_data()
+    check_overwrites()
     try:
         read("data/nowhere")
     except AnalysisException:
@@ -194,22 +189,6 @@ def check_overwrites():
         one.write.mode("overwrite").parquet(path)
         day.write.mode("append").parquet(path)
         want(read(path), [3, 31])
-
-
-def check_laptops_data():
-    from pyspark.ml.feature import StringIndexer
-
-    writes = changes_of("sent", "data/old")
-    for path in "in.csv", "sent", "sent/days/day=3", "scratch/anything":
-        writes[path] = lambda path=path: rows(1).write.mode("overwrite").parquet(path)
-    writes["SQL"] = lambda: spark.sql("INSERT OVERWRITE DIRECTORY 'sent/old' USING parquet SELECT 4L AS id")
-    writes["model"] = lambda: StringIndexer(inputCol="id", outputCol="index").fit(rows(7)).write().overwrite().save("sent/old")
-    if has_delta():
-        writes["Delta"] = lambda: rows(1).write.format("delta").mode("overwrite").save("sent/delta")
-    for what, action in writes.items():
-        want_refused(what, action, ON_LAPTOP)
-    rows(1).write.mode("ignore").parquet("sent/old")
-    want((read("sent/old"), read("sent/history"), read("sent/days")), ([5], [11, 21], [1, 2]))
 
 
 def check_written_by_python():
@@ -231,7 +210,7 @@ def snapshot():
 
 def connect():
     global spark
-    spark = hearth_spark.connect(project=".", conf=PROPERTIES)
+    spark = hearth_spark.connect(project=".", scratch=True, conf=PROPERTIES)
 
 
 def check_output():
@@ -252,20 +231,8 @@ def check_other_notebook():
     rows(41).write.mode("append").parquet("own/history")
     subprocess.run([sys.executable, __file__, "other", PROPERTIES], check=True)
     connect()
-    want(read("own/history"), [11, 21, 31, 41])
+    want((read("own/history"), read("own/old")), ([11, 21, 31, 41], [3, 4]))
     print("ok other notebook", flush=True)
-
-
-def write_as_other_notebook():
-    writes = changes_of("own", "own/old")
-    writes.pop("own/old")()
-    writes["stream"] = lambda: stream("streamed", "checkpoint")
-    writes["ignore"] = lambda: rows(1).write.mode("ignore").parquet("own/history")
-    for what, action in writes.items():
-        want_refused(what, action, "another Python process")
-    if has_delta():
-        for mode in "overwrite", "append":
-            rows(1).write.format("delta").mode(mode).save("own/delta")
 
 
 def check_downloads():
@@ -280,7 +247,6 @@ def check_downloads():
     for _ in range(2):  # both sides have the same files, although Git ignores one of the datasets
         want((read("own/days"), read("data/new")), ([1, 9], [1, 2]))
         connect()
-    want_refused("downloaded", lambda: rows(1).write.mode("overwrite").parquet("own/days"), ON_LAPTOP)
     shutil.rmtree("own/days")
     connect()
     rows(1).write.mode("append").parquet("own/days")
@@ -364,15 +330,11 @@ elif MODE == "job":
     spark = SparkSession.builder.getOrCreate()
     check_left_out()
     print("ok job", *write_in_every_way(), *change("sent", "data/old"), flush=True)
-elif MODE == "supervised":
-    spark = SparkSession.builder.getOrCreate()
-    want_refused("stream", lambda: stream("streamed", "checkpoint"), "supervised stream must not have the relative path")
-    print("ok supervised", flush=True)
 elif MODE == "other":
     import hearth_spark
 
     connect()
-    write_as_other_notebook()
+    rows(4).write.mode("append").parquet("own/old")
 elif MODE == "compare":
     for path in sys.argv[3:]:
         want(contents(path), contents(Path("../expected", path)))

@@ -1,6 +1,6 @@
 """Checks that a program gets the result of a local Spark, or an error, after a project's file has changed.
 
-usage: versions.py local|job|files|notebook PROPERTIES_FILE, or script PROPERTIES_FILE SAVE_MODE
+usage: versions.py local|job|files|notebook PROPERTIES_FILE [SHARED_DIRECTORY]
 
 "local" runs every case with a local Spark, which must give the expected result where the cluster may refuse.
 """
@@ -12,9 +12,7 @@ import subprocess
 import sys
 import time
 from contextlib import closing, suppress
-from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any, Callable
 
 from pyspark.sql import SparkSession
@@ -22,6 +20,7 @@ from pyspark.sql.functions import udf
 
 MODE, PROPERTIES = sys.argv[1:3]
 IN_DRIVER, ON_LAPTOP = "the driver has changed '%s'", "'%s' has changed on your machine"
+RELATIVE = "cannot write to the relative path '%s"
 
 
 def check(name: str, action: Callable[[], Any], local: Any, refusal: str = "") -> None:
@@ -33,6 +32,8 @@ def check(name: str, action: Callable[[], Any], local: Any, refusal: str = "") -
     except Exception as error:
         if not refusal or refusal not in str(error):
             raise AssertionError(f"{name}: want {refusal or local!r}") from error
+        if "relative path" in refusal and "\n" in str(error):
+            raise AssertionError(f"{name}: want one line, without a stack trace") from error
     else:
         if refusal or got != local:
             raise AssertionError(f"{name}: got {got!r}, want {refusal or local!r}")
@@ -127,61 +128,48 @@ def check_added_files() -> None:
     check("a scheme", lambda: overwrite(f"file://{Path.cwd()}/out", 1), ["1"])
 
 
-def run_script(kind: str) -> int:
-    """Counts the rows after a script has deleted and written its output. A local Spark needs no other process."""
-    if MODE == "local":
-        return script(kind)
-    done = subprocess.run([sys.executable, __file__, "script", PROPERTIES, kind], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise RuntimeError(done.stderr)
-    return int(done.stdout)
-
-
-def script(mode: str) -> int:
-    shutil.rmtree("out", ignore_errors=True)
-    spark.range(0, 5, 1, 1).write.mode(mode).parquet("out")
-    spark.range(0, 5, 1, 1).write.mode("append").parquet("out")
-    return spark.read.parquet("out").count()
-
-
 def overwrite(path: str, value: int) -> list:
     spark.range(value, value + 1, 1, 1).write.mode("overwrite").csv(path)
     return [row[0] for row in spark.read.csv(path).collect()]
 
 
-def check_cells() -> None:
-    """Stands in for IPython, which is not installed here."""
-    history = [""]
-    shell = SimpleNamespace(history_manager=SimpleNamespace(input_hist_raw=history))
-    sys.modules["IPython"] = SimpleNamespace(get_ipython=lambda: shell)
-
-    def cell(code: str, fresh: bool) -> int:
-        history.append(code)
-        if fresh and Path("cells").exists():
-            shutil.rmtree("cells")
-        spark.range(0, 5, 1, 1).write.mode("append").parquet("cells")
-        return spark.read.parquet("cells").count()
-
-    check("a cell", lambda: cell("first", fresh=True), 5)
-    check("the next cell", lambda: cell("second", fresh=False), 10)
-    check("the first cell again", lambda: cell("first", fresh=True), 5, "an earlier query has written 'cells'")
-    del sys.modules["IPython"]
+def append_after_rmtree() -> int:
+    if Path("out").exists():
+        shutil.rmtree("out")
+    spark.range(0, 5, 1, 1).write.mode("append").parquet("out")
+    return spark.read.parquet("out").count()
 
 
-def check_datasets() -> None:
-    check_cells()
-    check("first run", lambda: script("append"), 10)
-    check("the cell again", lambda: script("append"), 10, "an earlier query has written 'out'")
-    check("the cell again, with an overwrite", lambda: script("overwrite"), 10)
-    check("second run", lambda: run_script("append"), 10, "another Python process")
-    check("second run that overwrites", lambda: run_script("overwrite"), 10)
-    check(
-        "on the laptop", lambda: overwrite("totals", 5) and total("totals/*.csv"), 5, "your machine has 'totals/a.csv'"
-    )
-    shutil.rmtree("totals")
-    for path in "totals", "empty", "kept":
-        for value in 5, 6:
-            check(f"{value} in {path}", partial(overwrite, path, value), [str(value)])
+def check_stale_read() -> None:
+    check("an old version", lambda: overwrite("totals", 5) and total("totals/*.csv"), 5, RELATIVE % "totals")
+
+
+def check_relative_writes() -> None:
+    """A notebook's Python would not see these writes."""
+    for _ in range(2):
+        check("rmtree, then append", append_after_rmtree, 5, RELATIVE % "out")
+    check("a new dataset", lambda: overwrite("sums", 10) and total("sums/*.csv"), 10, RELATIVE % "sums")
+    check_stale_read()
+
+
+def check_other_writes() -> None:
+    from pyspark.ml.feature import Binarizer
+
+    stream = spark.readStream.schema("id LONG").csv("sent").writeStream.trigger(availableNow=True)
+    shared = f"{sys.argv[3]}/notebook"
+    for name, action in {
+        "sent": lambda: Binarizer().write().overwrite().save("sent"),
+        "model": lambda: Binarizer().save("model"),
+        "by-sql": lambda: spark.sql("INSERT OVERWRITE DIRECTORY 'by-sql' USING csv SELECT 1"),
+        "streamed": lambda: stream.start("streamed", checkpointLocation=f"{shared}/checkpoint"),
+        "state": lambda: stream.start(f"{shared}/streamed", checkpointLocation="state"),
+    }.items():
+        check(name, action, None, RELATIVE % name)
+    check("the refusal has deleted nothing", lambda: spark.read.csv("sent").count(), 1)
+    check("shared storage", lambda: overwrite(f"{shared}/out", 5), ["5"])
+    for mode in "append", "overwrite", "append":
+        spark.range(0, 1, 1, 1).write.saveAsTable("t", mode=mode)
+    check("tables", lambda: (spark.table("t").count(), spark.sql("DROP TABLE t").count()), (2, 0))
 
 
 def check_modules() -> None:
@@ -233,16 +221,16 @@ if MODE in ("local", "job"):
     check_udfs(IN_DRIVER)
     check_job()
     if MODE == "local":
-        check_datasets()
+        check_relative_writes()
 elif MODE == "files":
     spark = SparkSession.builder.getOrCreate()
     check_added_files()
-elif MODE == "script":
-    connect()
-    print(script(sys.argv[3]))
 else:
     connect()
     check_udfs(ON_LAPTOP)
-    check_datasets()
+    check_relative_writes()
+    check_other_writes()
     connect()
     check_modules()
+    spark = __import__("hearth_spark").connect(conf=PROPERTIES)
+    check_stale_read()

@@ -1,8 +1,9 @@
 """Checks that a write gives what local Spark gives, or is refused before it has changed anything.
 
-usage: writes.py local|scheduled|manual|client SHARED_DIR
+usage: writes.py local|scheduled|manual|unsent|client SHARED_DIR
 
-"local" runs each case twice on one machine, and saves the results for the other modes. Each case prints "ok NAME".
+"local" runs each case twice on one machine, and saves the results for the other modes. "scheduled" has --scratch,
+and "unsent" has no project. Each case prints "ok NAME".
 Delta Lake is tested if the properties name it.
 """
 
@@ -74,19 +75,25 @@ def hadoop_delete(path: str) -> None:
     name.getFileSystem(spark._jsc.hadoopConfiguration()).delete(name, True)
 
 
-def python_then_append() -> int:
-    Path("by-python").mkdir(exist_ok=True)
-    for old in Path("by-python").iterdir():
-        old.unlink()
-    Path("by-python/first.csv").write_text("1,1\n")
-    rows().write.mode("append").csv("by-python")
-    return spark.read.csv("by-python").count()
+def append_after_rmtree() -> int:
+    if Path("chunks").exists():
+        shutil.rmtree("chunks")
+    return loop("chunks")
+
+
+def batches_after_rmtree() -> int:
+    shutil.rmtree("chk", ignore_errors=True)
+    counts = []
+    source = spark.readStream.schema("value STRING").text(str(SHARED / "in"))
+    writer = source.writeStream.foreachBatch(lambda batch, _: counts.append(batch.count()))
+    writer.trigger(availableNow=True).option("checkpointLocation", "chk").start().awaitTermination()
+    return sum(counts)
 
 
 def presuming(run: int) -> dict[str, Case]:
     """On one machine, the second run of each case has another result than the first."""
     create = "CREATE TABLE IF NOT EXISTS"
-    cases: dict[str, Case] = {
+    return {
         "append": lambda: loop("history"),
         "append to what was sent": lambda: (rows().write.mode("append").csv("sent"), spark.read.csv("sent").count())[1],
         "ignore": lambda: (
@@ -107,48 +114,24 @@ def presuming(run: int) -> dict[str, Case]:
             "MSCK REPAIR TABLE parts",
         ),
     }
-    if HAS_DELTA:
-
-        def delta(path):
-            return spark.read.format("delta").load(path).count()
-
-        def replace():
-            return rows(run).write.format("delta").mode("overwrite").option("replaceWhere", f"day = {run}")
-
-        cases |= {
-            "Delta append": lambda: (rows().write.format("delta").mode("append").save("delta"), delta("delta"))[1],
-            "Delta replaceWhere": lambda: (replace().save("replaced"), delta("replaced"))[1],
-            "Delta IF NOT EXISTS": lambda: table("d", f"{create} d (a INT) USING delta", "INSERT INTO d VALUES (1)"),
-            "Delta saveAsTable": lambda: (rows().write.format("delta").mode("append").saveAsTable("ds"), table("ds"))[
-                1
-            ],
-        }
-    return cases
 
 
 def self_contained() -> dict[str, Case]:
     """Each case has the same result in every run."""
     cases: dict[str, Case] = {
         "overwrite, then append": lambda: (rows().write.mode("overwrite").parquet("a"), loop("a"))[1],
-        "rmtree, then append": lambda: (shutil.rmtree("b", ignore_errors=True), loop("b"))[1],
-        "delete, then append": lambda: (hadoop_delete("c"), loop("c"))[1],
-        "Python, then append": python_then_append,
-        "below a deleted directory": lambda: (shutil.rmtree("t", ignore_errors=True), loop("t/below"))[1],
-        "dynamic without partitions": lambda: (dynamic(rows()).parquet("whole"), count("whole"))[1],
-        "scratch table": lambda: table(
-            "s",
-            "DROP TABLE IF EXISTS s",
-            "CREATE TABLE IF NOT EXISTS s (a INT) USING parquet",
-            "INSERT INTO s VALUES (1)",
+        "rmtree, then append": append_after_rmtree,
+        "append in a new directory": lambda: loop(tempfile.mkdtemp(dir=".") + "/c"),
+        "staging table": lambda: table(
+            "stage", "CREATE TABLE IF NOT EXISTS stage (a INT) USING parquet", "INSERT OVERWRITE stage VALUES (1)"
         ),
+        "the same partitions": lambda: (dynamic(rows()).partitionBy("day").parquet("staged"), count("staged"))[1],
+        "rmtree, then foreachBatch": batches_after_rmtree,
         "overwritten table": lambda: (
             dynamic(rows()).partitionBy("day").saveAsTable("o"),
             rows(2).write.mode("append").partitionBy("day").saveAsTable("o"),
             table("o"),
         )[2],
-        "database and view": lambda: table(
-            "shop.v", "CREATE DATABASE IF NOT EXISTS shop", "CREATE VIEW IF NOT EXISTS shop.v AS SELECT 1 AS a"
-        ),
         "stream that ends with the job": lambda: stream("checkpoint", "streamed"),
         "stream without a checkpoint": unnamed_stream,
     }
@@ -204,19 +187,43 @@ def want_as_local(cases: dict[str, Case], run: int) -> None:
 def check_checkpoints() -> None:
     ends = "ends with this job"
     want_refused("relative checkpoint", lambda: stream("ingest", LASTING / "ingested"), ends, watched=LASTING)
-    batches = spark.readStream.format("rate").load().writeStream.foreachBatch(lambda *_: None)
-    want_refused("foreachBatch", batches.option("checkpointLocation", "batches").start, ends)
+    if MODE == "manual":
+        want_refused("foreachBatch", batches_after_rmtree, ends)
     want_refused(
         "local checkpoint", lambda: stream("/tmp/checkpoint", LASTING / "ingested"), "does not share", watched=LASTING
     )
 
 
+def check_unsent() -> None:
+    """The submitter has the directories data and spark-warehouse. The job has chosen RawLocalFileSystem."""
+    Path("data/history").mkdir(parents=True)
+    cases: dict[str, Case] = {
+        "append": lambda: loop("data/history"),
+        "append by absolute path": lambda: loop(f"{Path.cwd()}/data/history"),
+        "ignore": lambda: rows().write.mode("ignore").parquet("data/first"),
+        "dynamic overwrite": lambda: dynamic(rows()).partitionBy("day").parquet("data/days"),
+    }
+    if HAS_DELTA:
+        cases["Delta"] = lambda: rows().write.format("delta").mode("append").save("data/delta")
+    for name, case in cases.items():
+        want_refused(name, case, "your directory 'data' was not sent")
+    rows().write.mode("overwrite").parquet("data/overwritten")
+    rows().write.parquet("data/created")
+    hadoop_delete("data/deleted")
+    assert [loop(f"data/{name}") for name in ("overwritten", "created", "deleted")] == [3, 3, 2]
+    assert loop("elsewhere") == 2
+    assert table("kept", "CREATE TABLE kept (a INT) USING parquet", "INSERT INTO kept VALUES (1)") == 1
+    assert Path("elsewhere/_SUCCESS").exists()
+    assert not list(Path("elsewhere").glob(".*.crc")), "the job's file system writes no checksums"
+    print("ok unsent", flush=True)
+
+
 def check_unshared() -> None:
     """Runs with executors on another host. Every refusal must leave the old data."""
     top = Path(tempfile.mkdtemp(dir="/tmp"))
-    for name in "old", "model":
-        (top / name).mkdir()
-        (top / name / "part-0").write_text("1\n")
+    for name in "old/part-0", "model/metadata/part-0", "model/metadata/_SUCCESS":
+        (top / name).parent.mkdir(parents=True, exist_ok=True)
+        (top / name).write_text("1\n")
     old, new, sc = str(top / "old"), str(top / "new"), spark.sparkContext
     indexer = spark._jvm.org.apache.spark.ml.feature.StringIndexer()  # pyspark.ml would need NumPy
     text_format = "org.apache.hadoop.mapreduce.lib.output.TextOutputFormat"
@@ -262,15 +269,17 @@ if MODE == "local":
     EXPECTED.write_text(json.dumps(results))
 elif MODE == "scheduled" and LASTING.exists():
     want_as_local(lasting(), 2)
+    want_as_local({"append": presuming(1)["append"]}, 1)
 elif MODE == "scheduled":
-    for name, case in presuming(1).items():
-        want_refused(name, case, "each run of a scheduled job starts without", "hearth dev")
     want_as_local(self_contained() | lasting(), 1)
     check_checkpoints()
 elif MODE == "manual":
     assert sql("SELECT hour(timestamp_seconds(0))").first()[0] == 9, "the builder's time zone has no effect"
-    want_as_local({name: case for name, case in presuming(1).items() if "Delta" not in name}, 1)
+    want_as_local(presuming(1), 1)
     check_checkpoints()
+    check_unshared()
+elif MODE == "unsent":
+    check_unsent()
     check_unshared()
 else:
     check_unshared()

@@ -24,7 +24,7 @@ def price(n):
 
 
 def total(edit):
-    spark = hearth_spark.connect(project=".")
+    spark = hearth_spark.connect(project=".", scratch=True)
     if edit == 2:
         spark.range(0, 8, 1, 1).write.mode("overwrite").csv("totals")
     return sum(row[0] for row in spark.range(0, 8, 1, 2).select(udf(price, "long")("id")).collect())

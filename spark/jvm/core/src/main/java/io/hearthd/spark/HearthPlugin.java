@@ -10,6 +10,7 @@ import io.hearthd.spark.eventlog.EventLog;
 import io.hearthd.spark.eventlog.ProgramKeys;
 import io.hearthd.spark.files.FileClient;
 import io.hearthd.spark.files.FileServer;
+import io.hearthd.spark.files.Guards;
 import io.hearthd.spark.files.LostConfiguration;
 import io.hearthd.spark.files.SharedDisks;
 import io.hearthd.spark.kerberos.Login;
@@ -143,7 +144,7 @@ public final class HearthPlugin implements SparkPlugin {
       if (checksDisks) {
         disks = new SharedDisks(clusterMode);
         files = new FileServer(clusterMode);
-        Collections.addAll(parts, disks, files);
+        Collections.addAll(parts, disks, files, new Guards(clusterMode));
       }
       if (allocates) {
         parts.add(new Allocation());

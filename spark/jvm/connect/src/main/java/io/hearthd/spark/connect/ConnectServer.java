@@ -4,6 +4,7 @@ import io.hearthd.spark.Directories;
 import io.hearthd.spark.Plugins;
 import io.hearthd.spark.Release;
 import io.hearthd.spark.StockSpark;
+import io.hearthd.spark.files.JobDirectory;
 import io.hearthd.spark.relay.Relay;
 import java.io.File;
 import java.net.InetAddress;
@@ -114,6 +115,7 @@ public final class ConnectServer {
     conf.set(
         INTERCEPTORS,
         (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
+    JobDirectory.CURRENT.serveNotebooks();
     context = createContext(conf);
     String[] project = conf.get("spark.hearth.connect.project", "").split("/\\./");
     SparkSession.Builder builder = SparkSession.builder().sparkContext(context).config(conf);

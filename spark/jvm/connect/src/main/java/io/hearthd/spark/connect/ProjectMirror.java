@@ -2,8 +2,8 @@ package io.hearthd.spark.connect;
 
 import io.hearthd.spark.Directories;
 import io.hearthd.spark.files.Fetches;
-import io.hearthd.spark.files.Notebooks;
-import io.hearthd.spark.files.Project;
+import io.hearthd.spark.files.JobDirectory;
+import io.hearthd.spark.files.Names;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -34,6 +34,7 @@ import org.apache.spark.SparkFiles;
  */
 final class ProjectMirror {
   private static final String ARCHIVE = ".hearth-project";
+  private static final JobDirectory DIRECTORY = JobDirectory.CURRENT;
 
   /** The latest description of each path on the user's machine. */
   private static final NavigableMap<String, String> described = new TreeMap<>();
@@ -72,9 +73,6 @@ final class ProjectMirror {
       String description = file.getValue();
       String before =
           description == null ? described.remove(path) : described.put(path, description);
-      if (!path.endsWith("/")) {
-        Notebooks.setOnLaptop(path, description != null);
-      }
       if (!isSame(before, description)) { // another notebook may have been first
         noteChange(path, description);
       }
@@ -93,18 +91,18 @@ final class ProjectMirror {
     if (path.endsWith("/") && description == null) {
       for (String file : filesAt(path.substring(0, path.length() - 1))) {
         if (conflicts.stream().noneMatch(dataset -> file.startsWith(dataset + "/"))) {
-          Project.markChanged(file, version);
+          DIRECTORY.markChanged(file, version);
         }
       }
     } else if (path.endsWith("/")) {
       return; // a program may create the directory for Spark's output
     } else if (isOnDisk(path, description)) {
-      Project.markEqual(path);
+      DIRECTORY.markEqual(path);
       if (description != null) {
         copies.put(path, Directories.own(path).lastModified());
       }
     } else {
-      Project.markChanged(path, version);
+      DIRECTORY.markChanged(path, version);
     }
   }
 
@@ -139,9 +137,9 @@ final class ProjectMirror {
       complete.putIfAbsent(path, null);
     }
     report(complete);
-    for (String path : Project.leftOutFiles()) {
+    for (String path : DIRECTORY.leftOutFiles()) {
       if (new File(source, path).isFile()) { // the user has edited .gitignore
-        Project.markChanged(path, version);
+        DIRECTORY.markChanged(path, version);
       }
     }
     Set<String> datasets = changedDatasets();
@@ -163,17 +161,17 @@ final class ProjectMirror {
     // A download reads this list.
     Files.write(
         Files.createDirectories(Directories.own(".hearth").toPath()).resolve("left-out"),
-        Project.leftOutFiles());
+        DIRECTORY.leftOutFiles());
     return conflicts;
   }
 
   /** Returns the datasets of Spark's in which, or in whose place, the user has changed a file. */
   private static Set<String> changedDatasets() {
     Set<String> datasets = new TreeSet<>();
-    for (String path : Project.pendingChanges()) {
+    for (String path : DIRECTORY.pendingChanges()) {
       for (String file : Directories.own(path).isDirectory() ? filesAt(path) : Set.of(path)) {
-        String dataset = Project.isWatched() ? Project.datasetOf(file) : markedDatasetOf(file);
-        if (dataset != null && Project.belongsTo(file, dataset)) {
+        String dataset = DIRECTORY.isWatched() ? DIRECTORY.datasetOf(file) : markedDatasetOf(file);
+        if (dataset != null && Names.belongsTo(file, dataset)) {
           datasets.add(dataset);
         }
       }
@@ -185,7 +183,7 @@ final class ProjectMirror {
   private static boolean hasOnlyCopies(String dataset) {
     for (String file : filesAt(dataset)) {
       boolean isCopy = copies.getOrDefault(file, -1L) == Directories.own(file).lastModified();
-      if (!isCopy && Project.belongsTo(file, dataset)) {
+      if (!isCopy && Names.belongsTo(file, dataset)) {
         return false;
       }
     }
@@ -194,12 +192,12 @@ final class ProjectMirror {
 
   /** Lets copyChanges replace a dataset with the user's version, also Hadoop's checksums. */
   private static void handOver(String dataset) throws IOException {
-    Project.removeDataset(dataset);
+    DIRECTORY.removeDataset(dataset);
     Set<String> files = filesAt(dataset);
-    files.addAll(Project.within(described.navigableKeySet(), dataset));
+    files.addAll(Names.within(described.navigableKeySet(), dataset));
     for (String file : files) {
       if (!file.endsWith("/")) {
-        Project.markChanged(file, version);
+        DIRECTORY.markChanged(file, version);
       }
     }
   }
@@ -216,7 +214,7 @@ final class ProjectMirror {
   }
 
   private static void copyChanges(File source) throws IOException {
-    List<String> changes = Project.pendingChanges();
+    List<String> changes = DIRECTORY.pendingChanges();
     for (String path : changes) { // first, because a directory may take the place of a file
       if (!new File(source, path).isFile()) {
         delete(path);
@@ -228,10 +226,10 @@ final class ProjectMirror {
         replace(Directories.own(path), new File(source, path));
         copies.put(path, Directories.own(path).lastModified());
       }
-      Project.setLeftOut(path, !wasSent && described.containsKey(path));
+      DIRECTORY.setLeftOut(path, !wasSent && described.containsKey(path));
     }
     copiedVersion = version;
-    Project.markCopied(version);
+    DIRECTORY.markCopied(version);
     for (String path : described.keySet()) {
       if (path.endsWith("/")) {
         copyDirectory(new File(path).getPath());
@@ -248,7 +246,7 @@ final class ProjectMirror {
   /** Spark unpacks no empty directory. One that an overwrite has removed must not come back. */
   private static void copyDirectory(String name) {
     File dir = Directories.own(name);
-    if (Project.datasetOf(name) == null && !Project.isMissing(name)) {
+    if (DIRECTORY.datasetOf(name) == null && !DIRECTORY.isMissing(name)) {
       dir.mkdirs();
       copies.put(name + "/", dir.lastModified());
     }

@@ -1,7 +1,7 @@
 package io.hearthd.spark.connect;
 
 import io.hearthd.spark.Directories;
-import io.hearthd.spark.files.Project;
+import io.hearthd.spark.files.JobDirectory;
 import java.io.File;
 import java.nio.file.Files;
 import java.util.HashSet;
@@ -53,7 +53,7 @@ final class ProjectOutput {
 
   private void examine(String name) {
     File file = new File(name);
-    String dataset = Project.datasetOf(name);
+    String dataset = JobDirectory.CURRENT.datasetOf(name);
     if (ProjectMirror.isCopy(name) && !name.equals(dataset)) {
       return; // without a system call, because this runs after every command
     }

@@ -2,7 +2,6 @@ package io.hearthd.spark.connect;
 
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.ObjectMapper;
-import io.hearthd.spark.files.Notebooks;
 import java.io.IOException;
 import java.util.HashMap;
 import java.util.List;
@@ -77,11 +76,7 @@ final class ProjectRequests<ReqT> extends ForwardingServerCallListener<ReqT> {
         response.put("replaced", List.of()); // the package may be a release older than the cluster
         response.put("version", ProjectMirror.copiedVersion());
       }
-      case "report" -> {
-        ProjectMirror.report((Map<String, String>) request.get("files"));
-        ((List<String>) request.getOrDefault("deleted", List.of()))
-            .forEach(Notebooks::noteDeletedOnLaptop);
-      }
+      case "report" -> ProjectMirror.report((Map<String, String>) request.get("files"));
       case "processes" -> {
         String session = (String) request.get("session");
         response.put("live", ClientProcesses.exchange(session, (String) request.get("process")));

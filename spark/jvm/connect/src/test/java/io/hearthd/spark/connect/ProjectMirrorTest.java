@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.hearthd.spark.files.Project;
+import io.hearthd.spark.files.JobDirectory;
 import java.io.IOException;
 import java.util.Collections;
 import org.junit.jupiter.api.Test;
@@ -16,9 +16,9 @@ import org.junit.jupiter.params.provider.ValueSource;
 class ProjectMirrorTest {
   /** Reports a file, and returns whether queries must now refuse it. */
   private static boolean isChangedBy(String path, String description) throws IOException {
-    Project.markEqual(path);
+    JobDirectory.CURRENT.markEqual(path);
     ProjectMirror.report(Collections.singletonMap(path, description));
-    return Project.pendingChanges().contains(path);
+    return JobDirectory.CURRENT.pendingChanges().contains(path);
   }
 
   @ParameterizedTest
@@ -41,6 +41,6 @@ class ProjectMirrorTest {
   void deletingFileThatWasNeverCopiedIsNoChange() throws IOException {
     assertTrue(isChangedBy("deleted.csv", "10 200"));
     ProjectMirror.report(Collections.singletonMap("deleted.csv", null));
-    assertFalse(Project.pendingChanges().contains("deleted.csv"));
+    assertFalse(JobDirectory.CURRENT.pendingChanges().contains("deleted.csv"));
   }
 }

@@ -88,7 +88,7 @@ final class ChangedFiles {
     }
     // Without its old files, a dataset that Spark has overwritten would look empty to a UDF.
     changed.replaceAll(
-        (name, unused) -> new File(name).exists() || Project.datasetOf(name) != null);
+        (name, unused) -> new File(name).exists() || JobDirectory.CURRENT.datasetOf(name) != null);
   }
 
   private boolean differs(ZipEntry entry) {
@@ -119,7 +119,7 @@ final class ChangedFiles {
       String name = directory + base;
       boolean isKnown =
           sent.containsKey(name) || directories.contains(name + "/") || changed.containsKey(name);
-      if (isKnown || Project.isHidden(base)) {
+      if (isKnown || Names.isHidden(base)) {
         continue;
       }
       if (base.contains("=") && new File(name).isDirectory()) {

@@ -1,5 +1,6 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.Directories;
 import io.hearthd.spark.internal.Reflection;
 import java.io.File;
 import java.io.IOException;
@@ -125,17 +126,27 @@ final class ExecutorDisks implements IsolatedRpcEndpoint {
     boolean isCommittedByDriver = parts.length == 2;
     File directory = isCommittedByDriver ? new File(parts[0]) : new File(path).getParentFile();
     boolean isAllowed;
-    if (Project.nameOf(path) != null) { // the driver resolves a relative path in its own directory
-      isAllowed = !isCommittedByDriver;
+    if (Names.relative(Directories.PROJECT, path) != null) {
+      isAllowed = !isCommittedByDriver; // the driver resolves a relative path in its own directory
     } else if (!new File(path).getParentFile().canWrite()) {
       isAllowed = true; // Hadoop is about to report the permissions, which says more
     } else {
       File probed = directory.canWrite() ? directory : new File(path).getParentFile();
-      isAllowed = Reflection.calledBy(FileClient.WANT_LOCAL_COPY) || isShared(probed);
+      isAllowed = isCopyingToLocal() || isShared(probed);
     }
     if (!isAllowed) {
-      throw new IOException(SharedDisks.refusal(directory.getPath(), "this executor", clusterMode));
+      boolean offersRelative = clusterMode && !Directories.hasChdir();
+      throw new IOException(
+          SharedDisks.refusal(directory.getPath(), "this executor", offersRelative));
     }
+  }
+
+  /**
+   * Reports whether Hadoop's copyToLocalFile is running, whose target is this host's disk by
+   * definition. Nothing but the stack tells its calls of the local file system from any others.
+   */
+  static boolean isCopyingToLocal() {
+    return Reflection.calledBy(".copyToLocalFile");
   }
 
   private boolean isShared(File directory) throws IOException {

@@ -37,9 +37,6 @@ import org.apache.spark.util.TaskCompletionListener;
 public final class FileClient implements ExecutorPlugin {
   private static final String REMEDY = "use storage that all hosts share, such as S3, HDFS or NFS";
 
-  /** The callers of these methods go on to open the copy without Hadoop. */
-  static final String[] WANT_LOCAL_COPY = {".copyToLocalFile"};
-
   /** It is null unless the driver has Hearth's plugin. */
   private static volatile PluginContext driver;
 
@@ -142,7 +139,7 @@ public final class FileClient implements ExecutorPlugin {
     if (driverDir != null && (absolute + "/").startsWith(driverDir + "/")) {
       return "." + absolute.substring(driverDir.length());
     }
-    String ownDir = FileServer.DIR.getPath() + "/";
+    String ownDir = Directories.PROJECT.getPath() + "/";
     if (!absolute.startsWith(ownDir)) {
       return disks != null && disks.isForwarded(absolute) ? absolute : null;
     }
@@ -154,7 +151,7 @@ public final class FileClient implements ExecutorPlugin {
     // A checksum stays with its file.
     File entry = new File(ownDir, name.split("/")[0].replaceFirst("^\\.(.+)\\.crc$", "$1"));
     boolean isOwn = entry.exists() && !Files.isSymbolicLink(entry.toPath());
-    return isOwn || Reflection.calledBy(WANT_LOCAL_COPY) ? null : name;
+    return isOwn || ExecutorDisks.isCopyingToLocal() ? null : name;
   }
 
   private static Object ask(String operation, String name, Object... args) throws IOException {
@@ -167,8 +164,8 @@ public final class FileClient implements ExecutorPlugin {
     } catch (Exception e) {
       response = e;
     }
-    if (response instanceof Project.IncompleteInputError) {
-      ((Project.IncompleteInputError) response).raise();
+    if (response instanceof IncompleteInputError) {
+      IncompleteInputError.raise((Throwable) response);
     }
     if (response instanceof FileNotFoundException) {
       throw new FileNotFoundException(((Exception) response).getMessage());

@@ -1,7 +1,6 @@
 package io.hearthd.spark.files;
 
 import io.hearthd.spark.Directories;
-import io.hearthd.spark.Plugins;
 import java.io.File;
 import java.io.FileNotFoundException;
 import java.io.FileOutputStream;
@@ -40,7 +39,7 @@ public final class FileServer implements DriverPlugin {
   static final int MAX_CHUNK = 1 << 20;
 
   /** The directory that ends with the job. Without --chdir, it is also the working directory. */
-  static final File DIR = Directories.PROJECT;
+  private static final File DIR = Directories.PROJECT;
 
   private SparkContext context;
   private RawLocalFileSystem hadoop;
@@ -60,7 +59,6 @@ public final class FileServer implements DriverPlugin {
     if (!clusterMode) {
       return Collections.emptyMap();
     }
-    guardProject();
     Map<String, String> forExecutors = new HashMap<>();
     forExecutors.put("dir", DIR.getPath());
     if (ChangedFiles.ARCHIVE.exists() && !Directories.hasChdir()) { // otherwise it is read-only
@@ -73,21 +71,6 @@ public final class FileServer implements DriverPlugin {
     return forExecutors;
   }
 
-  private void guardProject() {
-    try {
-      Project.start(context);
-      Plugins.addExtension(context.conf(), ProjectRules.class);
-      DriverFileSystem.install(context.hadoopConfiguration(), ProjectFileSystem.class);
-    } catch (IOException e) {
-      boolean isNotebook = context.conf().contains("spark.hearth.connect.project");
-      if (isNotebook || new File(DIR, ".hearth/left-out").length() > 0L) {
-        System.err.println(
-            "WARNING: Hearth: Spark will not notice if a glob or an RDD lacks files that were not sent: "
-                + e.getMessage());
-      }
-    }
-  }
-
   /** Returns an exception as the response, because Spark would log and wrap one that is thrown. */
   @Override
   public Object receive(Object message) {
@@ -96,7 +79,7 @@ public final class FileServer implements DriverPlugin {
       return serve((String) request[0], resolve((String) request[1]), (Object[]) request[2]);
     } catch (NoSuchFileException e) {
       return new FileNotFoundException("File " + e.getFile() + " does not exist");
-    } catch (IOException | Project.IncompleteInputError e) {
+    } catch (IOException | IncompleteInputError e) {
       return e;
     }
   }
@@ -131,7 +114,7 @@ public final class FileServer implements DriverPlugin {
   }
 
   private Object serve(String operation, File file, Object[] args)
-      throws IOException, Project.IncompleteInputError {
+      throws IOException, IncompleteInputError {
     switch (operation) {
       case "exists":
         return file.exists();
@@ -171,10 +154,10 @@ public final class FileServer implements DriverPlugin {
     }
   }
 
-  private void requireComplete(File file) throws IOException {
-    if (local() instanceof ProjectFileSystem) {
-      Project.requireComplete(Project.nameOf(file.toPath().normalize().toString()));
-    }
+  private static void requireComplete(File file) {
+    JobDirectory directory = JobDirectory.CURRENT;
+    String name = directory.nameOf(file.toPath().normalize().toString());
+    IncompleteInputError.raise(directory.checkComplete(name));
   }
 
   /** Refuses the directory itself, with which Hearth's files would be copied or deleted. */

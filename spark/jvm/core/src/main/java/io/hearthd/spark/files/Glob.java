@@ -22,11 +22,11 @@ final class Glob {
     }
   }
 
-  /** Takes a name as in Project. A reader also lists each directory that matches. */
-  boolean reaches(String name) {
-    String[] parts = (FileServer.DIR.getPath() + "/" + name).split("/");
+  /** Takes an absolute path. A reader also lists each directory that matches. */
+  boolean reaches(String path) {
+    String[] parts = path.split("/");
     for (GlobPattern[] patterns : alternatives) {
-      if (reaches(patterns, parts, name.endsWith(Project.UNLISTED))) {
+      if (reaches(patterns, parts, path.endsWith(Names.UNLISTED))) {
         return true;
       }
     }
@@ -41,7 +41,7 @@ final class Glob {
         return false;
       }
       boolean isNamed = hasPattern && !patterns[i].hasWildcard();
-      if (!isNamed && Project.isHidden(parts[i])) {
+      if (!isNamed && Names.isHidden(parts[i])) {
         return false;
       }
     }

@@ -1,11 +1,11 @@
 package io.hearthd.spark.files;
 
+import io.hearthd.spark.internal.Reflection;
 import java.io.File;
 import java.util.Collections;
 import java.util.Map;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
-import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.plugin.DriverPlugin;
@@ -15,9 +15,31 @@ import org.apache.spark.sql.SparkSession;
 /**
  * Refuses output that the submitter's Hadoop configuration puts on HDFS or in Hive, and that would
  * land on a local disk because the driver lacks that configuration. "hearth spark submit" describes
- * the submitter's configuration in two properties. WriteRules and DriverFileSystem find the writes.
+ * the submitter's configuration in two properties. SqlRules and DriverFileSystem find the writes.
  */
 public final class LostConfiguration implements DriverPlugin {
+  /** Marks a path that was typed without a scheme. Hadoop ignores the case of a scheme. */
+  static final String DEFAULT_SCHEME = "FILE";
+
+  /**
+   * The methods that complete an output path with getUri and getWorkingDirectory, before any file
+   * system sees it. The result would not tell "/data/out" from "file:///data/out", so these methods
+   * get DEFAULT_SCHEME.
+   */
+  private static final String[] COMPLETE_OUTPUT = {
+    "SparkHadoopWriterUtils$.createPathFromString",
+    "mapred.FileOutputFormat.setOutputPath",
+    "datasources.DataSource.createSink",
+    ".FileSystemOverwrite."
+  };
+
+  /** The methods of Hadoop's two APIs that pass an output path to makeQualified. */
+  private static final String[] QUALIFY_OUTPUT = {
+    "FileOutputFormat.setOutputPath",
+    "FileOutputFormat.checkOutputSpecs",
+    "FileOutputCommitter.<init>"
+  };
+
   /** The scheme of the submitter's default file system, or "" for the local disk. */
   private static volatile String submitterScheme = "";
 
@@ -47,24 +69,38 @@ public final class LostConfiguration implements DriverPlugin {
     return affectsPaths() || submitterHasMetastore;
   }
 
+  static boolean isCompletingOutput() {
+    return affectsPaths() && Reflection.calledBy(COMPLETE_OUTPUT);
+  }
+
+  static boolean isQualifyingOutput() {
+    return affectsPaths() && Reflection.calledBy(QUALIFY_OUTPUT);
+  }
+
   /**
-   * Fails if a path as the program has typed it lacks a scheme, and so has become a local one that
-   * the submitter has on HDFS. Both arguments may be null.
+   * Takes a path that has become a local one, as the program has typed it, or null. It fails if
+   * that lacks a scheme, so that the submitter has it on HDFS.
    */
-  static void checkPath(String typed, Path qualified) {
-    if (affectsPaths() && typed != null && !hasScheme(typed) && isLocal(qualified)) {
+  static void checkPath(String path) {
+    if (!affectsPaths() || path == null) {
+      return;
+    }
+    String typed = path.replaceFirst("^" + DEFAULT_SCHEME + ":", "");
+    if (!hasScheme(typed)) {
+      String name = JobDirectory.CURRENT.nameOf(typed);
       throw refusal(
           "cannot write to '%s', because your Hadoop configuration puts that path on %s, and the"
               + " driver's puts it on a local disk",
-          typed, submitterScheme);
+          name == null || name.isEmpty() ? typed : name, submitterScheme);
     }
   }
 
   /** Fails if a new table's default location is local only for want of the configuration. */
-  static void checkTable(String table, Path location, SparkSession session) {
-    if (!affectsTables() || !isLocal(location) || !isInDefaultWarehouse(location)) {
+  static void checkTable(String name, String location, SparkSession session) {
+    if (name == null || !isInDefaultWarehouse(location)) {
       return;
     }
+    String table = "the table " + name;
     Configuration hadoop = session.sessionState().newHadoopConf();
     String problem = "cannot create %s on the driver's local disk, because the driver lacks %s";
     if (affectsPaths() && "file".equals(FileSystem.getDefaultUri(hadoop).getScheme())) {
@@ -78,20 +114,16 @@ public final class LostConfiguration implements DriverPlugin {
   }
 
   /** A job that gives its warehouse the scheme "file" has chosen the local disk. */
-  private static boolean isInDefaultWarehouse(Path location) {
+  private static boolean isInDefaultWarehouse(String location) {
     if (warehouse.isEmpty() || hasScheme(warehouse)) {
       return false;
     }
-    File table = new File(location.toUri().getPath());
+    File table = new File(location);
     return table.toPath().startsWith(new File(warehouse).toPath().toAbsolutePath().normalize());
   }
 
   private static boolean hasScheme(String path) {
     return path.matches("(?s)[^/:]+:.*");
-  }
-
-  private static boolean isLocal(Path path) {
-    return path != null && "file".equals(path.toUri().getScheme());
   }
 
   private static IllegalArgumentException refusal(String problem, String what, String where) {

@@ -1,7 +1,5 @@
 package io.hearthd.spark.files;
 
-import io.hearthd.spark.Directories;
-import io.hearthd.spark.Plugins;
 import java.io.File;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -12,7 +10,6 @@ import java.util.TreeMap;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
-import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.api.plugin.DriverPlugin;
@@ -76,13 +73,6 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
   @Override
   public Map<String, String> init(SparkContext context, PluginContext unused) {
     this.context = context;
-    if (!clusterMode) { // otherwise FileServer installs a subclass
-      try {
-        DriverFileSystem.install(context.hadoopConfiguration(), DriverFileSystem.class);
-      } catch (IOException e) { // WriteRules and the executors still check
-      }
-    }
-    Plugins.addExtension(context.conf(), WriteRules.class);
     active = context.isLocal() ? null : this;
     return Collections.singletonMap(DRIVER_TEMP, tempDir());
   }
@@ -146,19 +136,16 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
 
   /**
    * Throws an IllegalArgumentException if an executor does not see the driver's directory of a
-   * dataset. The path must be qualified. The call blocks until the job has an executor.
+   * dataset, which is an absolute path. The call blocks until the job has an executor.
    */
-  static void require(Path dataset) {
+  static void require(String dataset, boolean offersRelative) {
     SharedDisks disks = active;
-    if (disks != null && "file".equals(dataset.toUri().getScheme())) {
-      disks.check(dataset.toUri().getPath());
+    if (disks != null) {
+      disks.check(dataset, offersRelative);
     }
   }
 
-  private void check(String dataset) {
-    if (clusterMode && (Project.nameOf(dataset) != null || ProjectFileSystem.isOutside(dataset))) {
-      return; // FileServer serves the first, and ProjectFileSystem refuses the second
-    }
+  private void check(String dataset, boolean offersRelative) {
     // With dynamic allocation, only a task brings an executor.
     if (executors.isEmpty() && !accepted.contains(dataset)) {
       JavaSparkContext.fromSparkContext(context)
@@ -167,17 +154,17 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
     }
     synchronized (checking) {
       if (!accepted.contains(dataset)) {
-        checkExecutors(dataset);
+        checkExecutors(dataset, offersRelative);
       }
     }
   }
 
-  private void checkExecutors(String dataset) {
+  private void checkExecutors(String dataset, boolean offersRelative) {
     boolean shared = false;
     try (Marker marker = new Marker(new File(dataset))) {
       String stranger = firstThatMisses(marker, accept(dataset));
       if (stranger != null) {
-        throw new IllegalArgumentException(refusal(dataset, stranger, clusterMode));
+        throw new IllegalArgumentException(refusal(dataset, stranger, offersRelative));
       }
       shared = true;
     } catch (IOException e) { // the driver cannot write there, which Spark is about to report
@@ -188,13 +175,13 @@ public final class SharedDisks extends SparkListener implements DriverPlugin {
     }
   }
 
-  static String refusal(String dataset, String executor, boolean clusterMode) {
+  static String refusal(String dataset, String executor, boolean offersRelative) {
     return "cannot write to "
         + dataset
         + ", which "
         + executor
         + " does not share with its driver; use "
-        + (clusterMode && !Directories.hasChdir() ? "a relative path, or " : "")
+        + (offersRelative ? "a relative path, or " : "")
         + "storage that all hosts share, such as S3, HDFS or NFS";
   }
 

@@ -1,5 +1,5 @@
 /**
- * Makes relative paths work in cluster mode. Executors reach the driver's directory through the
- * driver (ADR 0046), and Spark refuses data that was sent only in part (ADR 0045).
+ * Makes relative paths work in cluster mode, and refuses the reads and writes that would give a
+ * wrong result there. spark/jvm/DESIGN.md describes the rules and the classes.
  */
 package io.hearthd.spark.files;

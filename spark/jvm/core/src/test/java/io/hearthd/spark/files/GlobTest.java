@@ -27,6 +27,6 @@ class GlobTest {
     "data/*/*.csv, other/**, false",
   })
   void reaches(String glob, String name, boolean want) throws IOException {
-    assertEquals(want, new Glob(FileServer.DIR + "/" + glob).reaches(name));
+    assertEquals(want, new Glob("/job/" + glob).reaches("/job/" + name));
   }
 }
