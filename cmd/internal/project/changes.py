@@ -1,11 +1,13 @@
 """Keeps a job from taking an old or partial version of a project's file for the real one (ADR 0045).
 
-Both parts are audit hooks, which Python calls before each open. sitecustomize.py starts one of them.
+One part runs in executors, and the other in the driver. sitecustomize.py starts one of them.
 """
 
 # These hooks run inside every open, where os.path is several times faster than pathlib.
-# ruff: noqa: PTH100, PTH101, PTH103, PTH105, PTH107, PTH110, PTH113, PTH116, PTH118, PTH120, PTH123, PTH211
+# ruff: noqa: PTH100, PTH101, PTH103, PTH105, PTH107, PTH110, PTH116, PTH118, PTH120, PTH123, PTH211
+import builtins
 import functools
+import io
 import json
 import os
 import stat
@@ -26,7 +28,7 @@ STAND_IN_MODE = stat.S_IFREG | 0o200
 # This file exists once any Python process has replaced a file of this copy with a stand-in.
 HAS_STAND_INS = os.path.join(SUPPORT, "has-stand-ins")
 
-# Project.java reads this directory. It has an empty file for each file that an append has created.
+# JobDirectory.java reads this directory. For each file that an append has created, it has one with the inode number.
 APPENDED = os.path.join(SUPPORT, "appended")
 
 
@@ -38,19 +40,7 @@ def name_in_project(path: Any) -> Optional[str]:
     """Takes an argument of open, and returns None unless that is one of the user's files."""
     if isinstance(path, int):
         return None
-    return name_of_real_path(os.path.realpath(os.fsdecode(path)))
-
-
-def name_of_entry(path: Any, dir_fd: int) -> Optional[str]:
-    """Is name_in_project for the arguments of os.remove and os.rename, which act on a link and not on its target."""
-    start = f"/proc/self/fd/{dir_fd}" if dir_fd >= 0 else ""
-    parent, base = os.path.split(os.path.join(start, os.fsdecode(path)))
-    return name_of_real_path(os.path.join(os.path.realpath(parent), base))
-
-
-def name_of_real_path(path: str) -> Optional[str]:
-    """Takes an absolute path whose directories are no links."""
-    name = os.path.relpath(path, os.path.realpath(PROJECT))
+    name = os.path.relpath(os.path.realpath(os.fsdecode(path)), os.path.realpath(PROJECT))
     return None if name.split("/")[0] in ("..", ".hearth") else name
 
 
@@ -157,29 +147,40 @@ def open_stand_in(path: Any, flags: int, in_notebook: bool) -> None:
         )
 
 
-def record_appends() -> None:
-    """Installs the hook of a driver's Python. A file that was not sent still lacks its start after an append."""
+class MarkingOpen:
+    """Takes the place of open in a driver. A file that was not sent still lacks its start after an append.
 
-    def mark(name: Optional[str], is_partial: bool) -> None:
+    An audit hook would double the time of copy.deepcopy. A function would become a method in a class that keeps open as
+    an attribute, as pathlib does in Python 3.10.
+    """
+
+    def __init__(self) -> None:
+        self.original: Any = open
+        functools.update_wrapper(self, open)
+        self.__module__ = "builtins"
+
+    def __reduce__(self) -> str:
+        return "open"  # it is pickled by its name, so a UDF gets its executor's own
+
+    def __call__(self, file: Any, mode: Any = "r", *args: Any, **options: Any) -> Any:
+        """Opens a file, and updates its mark."""
+        letters = mode if isinstance(mode, str) and isinstance(file, (str, bytes, os.PathLike)) else ""
+        starts_empty = "a" in letters and not mode_of(file)
+        opened = self.original(file, mode, *args, **options)
+        name = name_in_project(file) if starts_empty or "w" in letters or "x" in letters else None
         if name is None:
-            return
-        marker = os.path.join(APPENDED, name)
-        if is_partial:
-            os.makedirs(os.path.dirname(marker), exist_ok=True)
-            open(marker, "w").close()
-        elif os.path.isfile(marker):
-            os.remove(marker)
+            return opened
+        mark = os.path.join(APPENDED, name)
+        with suppress(OSError):  # there is no mark to remove, or the directory is read-only
+            if starts_empty:
+                os.makedirs(os.path.dirname(mark), exist_ok=True)
+                with self.original(mark, "w", encoding="ascii") as record:
+                    record.write(str(os.fstat(opened.fileno()).st_ino))
+            else:
+                os.remove(mark)
+        return opened
 
-    def hook(event: str, args: Tuple[Any, ...]) -> None:
-        if event == "open" and args[2] & os.O_CREAT:
-            if args[2] & (os.O_TRUNC | os.O_EXCL):
-                mark(name_in_project(args[0]), False)
-            elif args[2] & os.O_APPEND and not mode_of(args[0]):
-                mark(name_in_project(args[0]), True)
-        elif event == "os.remove":
-            mark(name_of_entry(args[0], args[1]), False)
-        elif event == "os.rename":
-            source, target = name_of_entry(args[0], args[2]), name_of_entry(args[1], args[3])
-            mark(target, source is not None and os.path.isfile(os.path.join(APPENDED, source)))
 
-    sys.addaudithook(hook)
+def record_appends() -> None:
+    """Prepares a driver's Python."""
+    builtins.open = io.open = MarkingOpen()

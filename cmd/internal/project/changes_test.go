@@ -36,23 +36,28 @@ func runWithChanges(t *testing.T, program string) string {
 
 func TestChanges_AnAppendedFileKeepsItsMarkUntilItIsReplaced(t *testing.T) {
 	const before = `os.mkdir("scratch"); open("scratch/log.csv", "w").close(); scratch = os.open("scratch", os.O_RDONLY)
+sys.addaudithook = None  # it would slow the whole program
 changes.record_appends()
-open("log.csv", "a").close()
+import pathlib, pickle
+pathlib.Path("log.csv").open("ab").close()
 `
-	const after = "\nprint(sorted(os.path.relpath(os.path.join(d, f), changes.APPENDED) for d, _, fs in os.walk(changes.APPENDED) for f in fs))"
+	const after = `
+mark = pathlib.Path(changes.APPENDED, "log.csv")
+print(mark.exists() and mark.read_text() == str(os.stat("log.csv").st_ino))`
 	for step, want := range map[string]string{
-		`shutil.rmtree("scratch")`: "['log.csv']",
-		`os.rename("log.csv", "new.csv", src_dir_fd=scratch, dst_dir_fd=scratch)`: "['log.csv']",
-		`os.rename("rate.txt", "log.csv", dst_dir_fd=scratch)`:                    "['log.csv']",
-		`os.symlink("log.csv", "latest"); os.remove("latest")`:                    "['log.csv']",
-		`os.symlink("log.csv", "latest"); os.rename("rate.txt", "latest")`:        "['log.csv']",
-		`open("scratch/new.csv", "a").close(); shutil.rmtree("scratch")`:          "['log.csv']",
-		`os.remove(b"log.csv")`:            "[]",
-		`os.rename("rate.txt", "log.csv")`: "[]",
-		`open("log.csv", "w").close()`:     "[]",
+		`shutil.rmtree("scratch")`: "True",
+		`os.rename("log.csv", "new.csv", src_dir_fd=scratch, dst_dir_fd=scratch)`: "True",
+		`os.symlink("log.csv", "latest"); os.remove("latest")`:                    "True",
+		`open("log.csv", "a").close(); open("log.csv").close()`:                   "True",
+		`class C: opener = pickle.loads(pickle.dumps(open))
+C().opener(os.dup(1), mode="w").close()`: "True",
+		`os.remove("log.csv"); open(b"log.csv", "x").close()`: "False",
+		`os.rename("rate.txt", "log.csv")`:                    "False",
+		`shutil.copy("rate.txt", "log.csv")`:                  "False",
+		`open(file="log.csv", mode="w").close()`:              "False",
 	} {
 		if got := runWithChanges(t, before+step+after); got != want+"\n" {
-			t.Errorf("%s: got the marks %s, want %s", step, got, want)
+			t.Errorf("%s: got %q for whether the file is marked, want %s", step, got, want)
 		}
 	}
 }
