@@ -13,7 +13,7 @@ import (
 )
 
 func TestSparkSubmit_ListsDirectoriesOnlyForAJobThatLacksThem(t *testing.T) {
-	clitest.ChdirWith(t, map[string]string{"job.py": "", "data/a.csv": "1"})
+	clitest.ChdirWith(t, map[string]string{"job.py": "", "conf/a.csv": "1"})
 	for flags, want := range map[string]bool{
 		"": true, "--project .": false, "--chdir /shared": false, "--name n --schedule @daily": false,
 	} {
