@@ -106,15 +106,16 @@ def test_old_files_that_are_moved_in_while_the_server_starts_are_edits(shop):
     assert project.edits(project.changes()) == {"data/jan.csv": True, "data/feb.csv": True}
 
 
-def test_the_running_script_and_a_file_of_cells_are_no_modules(monkeypatch, shop):
-    write(shop, "1", "rules.py", "gone.py", "run.py", "in.csv")
-    write(shop, "# %%\n1", "cells.py")
+def test_only_modules_that_python_has_imported_count(monkeypatch, shop):
+    write(shop, "1", "rules.py", "gone.py", "run.py", "in.csv", "tests/test_other.py", "tests/rules.py")
     project = Project(shop, pack(shop))
     (shop / "gone.py").unlink()
     write(shop, "1", "new.py")
     monkeypatch.setattr(sys.modules["__main__"], "__file__", str(shop / "run.py"), raising=False)
-    names = "rules.py", "gone.py", "run.py", "in.csv", "cells.py", "new.py"
-    assert list(filter(project.is_module, names)) == ["rules.py", "gone.py"]
+    for name in "rules", "gone", "new":
+        monkeypatch.setitem(sys.modules, name, SimpleNamespace(__file__=str(shop / f"{name}.py")))
+    names = "rules.py", "gone.py", "run.py", "in.csv", "tests/test_other.py", "tests/rules.py", "new.py"
+    assert project.imported(names) == ["rules.py", "gone.py"]
 
 
 def test_files_that_were_left_out_are_watched_but_virtual_environments_are_not(shop):

@@ -80,6 +80,7 @@ def refuse_outdated_files(directory: str) -> None:
                 withdraw(json.loads(changes), directory)
             applied = lists
         add_hook_if_needed()
+        refuse_imported_edits(json.loads(lists[1] or "{}"))
 
     def hook(event: str, args: Tuple[Any, ...]) -> None:
         if event == "open" and mode_of(args[0]) == STAND_IN_MODE:
@@ -102,6 +103,22 @@ def refuse_outdated_files(directory: str) -> None:
     loads.__module__ = "pickle"  # so that it can still be pickled by its name
     pickle.loads = loads
     add_hook_if_needed()  # for a program that a UDF starts
+
+
+def refuse_imported_edits(changes: Dict[str, bool]) -> None:
+    """Fails if this process has imported a module that the notebook has since edited, because no open would fail."""
+    bases = tuple(name.split("/")[-1] for name in changes if name.endswith(".py"))
+    for module in list(sys.modules.values()) if bases else ():
+        with suppress(AttributeError):
+            path = object.__getattribute__(module, "__file__")  # getattr would load a lazy module
+            name = name_in_project(path) if isinstance(path, str) and path.endswith(bases) else None
+            if name in changes:
+                raise outdated_in_notebook(name)
+
+
+def outdated_in_notebook(name: str) -> OutdatedFileError:
+    """Returns the error for a file that the user has changed after connect()."""
+    return OutdatedFileError(f"'{name}' has changed on your machine since this session began; call connect() again")
 
 
 def withdraw(changes: Dict[str, bool], directory: str) -> None:
@@ -139,7 +156,7 @@ def open_stand_in(path: Any, flags: int, in_notebook: bool) -> None:
     elif flags & os.O_ACCMODE == os.O_WRONLY:
         pass
     elif in_notebook:
-        raise OutdatedFileError(f"'{name}' has changed on your machine since this session began; call connect() again")
+        raise outdated_in_notebook(name)
     else:
         raise OutdatedFileError(
             f"the driver has changed '{name}', but executors have only the files that were sent; load it in the driver "

@@ -7,7 +7,7 @@ import re
 import sys
 import time
 import warnings
-from contextlib import suppress
+from collections.abc import Iterable
 from pathlib import Path
 
 from ._scanner import Changes, Scanner
@@ -49,15 +49,17 @@ class Project:
         """Returns the changes that the session's UDFs would miss, and whether each of those files still exists."""
         return {name: now is not None for name, now in changes.items() if self._is_edit(name, now)}
 
-    def is_module(self, name: str) -> bool:
-        """Reports whether UDFs may have imported a file. The running script and a file of cells are no modules."""
-        if not name.endswith(".py") or name not in self._sent:
-            return False
-        path = self.directory / name
-        script = getattr(sys.modules["__main__"], "__file__", None)
-        with suppress(OSError):
-            return not (re.search(rb"(?m)^# ?%%", path.read_bytes()) or (script and path.samefile(script)))
-        return True
+    def imported(self, names: Iterable[str]) -> list[str]:
+        """Returns those of the files that were sent, and that this Python has imported."""
+        sent = [name for name in names if name.endswith(".py") and name in self._sent]
+        paths = {(self.directory / name).resolve(): name for name in sent}
+        if not paths:
+            return []
+        bases = tuple({path.name for path in paths} | {posixpath.basename(name) for name in sent})
+        # UDFs of the running script are pickled with their code, so they do not import it.
+        modules = [module for module in sys.modules.copy().values() if module is not sys.modules["__main__"]]
+        files = {Path(file).resolve() for file in map(_file_of, modules) if file.endswith(bases)}
+        return [name for path, name in paths.items() if path in files]
 
     def accept(self, changes: Changes) -> None:
         """Notes that the server knows of changes."""
@@ -105,9 +107,14 @@ def warn_about_imported_edits(project: Path) -> None:
         )
 
 
-def _is_edited(module: object, project: Path) -> bool:
+def _file_of(module: object) -> str:
     file = inspect.getattr_static(module, "__file__", None)  # getattr would load a lazy module
-    if not isinstance(file, str) or "site-packages" in file:  # the virtual environment is often in the project
+    return file if isinstance(file, str) else ""
+
+
+def _is_edited(module: object, project: Path) -> bool:
+    file = _file_of(module)
+    if not file or "site-packages" in file:  # the virtual environment is often in the project
         return False
     path = Path(file).resolve()
     return path.is_relative_to(project) and path.is_file() and path.stat().st_mtime > IMPORT_TIME

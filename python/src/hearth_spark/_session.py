@@ -29,6 +29,7 @@ from pyspark.sql.udtf import AnalyzeResult
 from . import _process
 from ._advice import remedy
 from ._cluster import Cluster
+from ._context import NoSparkContext
 from ._errors import HearthError
 from ._failover import FailoverChannel
 from ._log import log
@@ -104,6 +105,7 @@ class Session:
         self._edited_module = ""
         self._next_check = 0.0
         self.spark = SparkSession.builder.channelBuilder(MastersChannelBuilder(server)).create()
+        vars(self.spark)["sparkContext"] = NoSparkContext()
         # PySpark would leave the session on the server for an hour.
         self._watchdog = _start_watchdog(server, self.spark.session_id)
         atexit.register(self.close)
@@ -181,7 +183,6 @@ class Session:
             edits |= {name: now is not None for name, now in changes.items() if name in edits}
             if edits != self.edits:  # changes.py reads this setting. A running stream keeps its old value.
                 self.spark.conf.set("spark.hearth.changedFiles", json.dumps(edits))
-                self._edited_module = self._edited_module or next(filter(self.project.is_module, edits), "")
                 self.edits = edits
             self.project.accept(changes)
 
@@ -201,6 +202,7 @@ class Session:
         self._check_project()
         if self.project:  # JobDirectory.java refuses the files that have changed since this version
             request.tags.append("hearth-project-" + str(self._project_version))
+            self._edited_module = self._edited_module or next(iter(self.project.imported(self.edits)), "")
         if self._edited_module:  # SqlRules.java refuses the query if it runs Python
             request.tags.append("hearth-edited-" + quote(self._edited_module))
         self._check_new_stream(request.plan.command.write_stream_operation_start)

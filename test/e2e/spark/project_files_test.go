@@ -66,7 +66,7 @@ for f in early.txt rate.txt same.txt scratch.txt app.log conf/renamed.txt days/d
 	printf 1 >$f
 done
 seq 2 | tee orders/all.csv >ignored/all.csv
-touch kept/.gitkeep; echo ignored >.gitignore; echo 'RATE = 1' >helpers.py
+touch kept/.gitkeep; echo ignored >.gitignore; echo 'RATE = 1' | tee unused.py >helpers.py
 python3 -c 'import sqlite3; sqlite3.connect("rates.db").executescript("CREATE TABLE rates AS SELECT 1 AS rate")'
 `
 

@@ -182,14 +182,21 @@ def check_modules() -> None:
     def stream() -> Any:
         return spark.readStream.format("rate").load().select(udf(rate)("value")).writeStream
 
+    spark.sparkContext.setLogLevel("WARN")
     spark.udf.register("rate", lambda: rate())
     running = stream().format("noop").start()
+    write("unused.py", "RATE = 2")
     assert in_udf(rate)() == "15"
     write("rate.txt", "7")
     refused(in_udf(rate), ON_LAPTOP % "rate.txt")
     refused(lambda: stream().foreachBatch(lambda rows, _: None).start(), ON_LAPTOP % "rate.txt")
     refused(lambda: stream().format("noop").start().awaitTermination(), ON_LAPTOP % "rate.txt")
+    assert in_udf(lambda: __import__("helpers").RATE)() == "1"
     write("helpers.py", "RATE = 2")
+    refused(in_udf(lambda: __import__("helpers").RATE), ON_LAPTOP % "helpers.py")  # only the UDF's Python has it
+    refused(in_udf(lambda: __import__("unused").RATE), ON_LAPTOP % "unused.py")
+    sys.path.append(os.getcwd())
+    __import__("helpers")
     for action in (
         in_udf(lambda: 1),
         lambda: spark.sql("SELECT (SELECT rate())").collect(),
