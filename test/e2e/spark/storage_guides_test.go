@@ -51,11 +51,14 @@ func (g *guide) wantShownOutput(t *testing.T, heading string) {
 }
 
 // wantShownValue evaluates the Python of a section in a user's notebook, and compares it with the section's text block.
-func (g *guide) wantShownValue(t *testing.T, user, heading string) {
+func (g *guide) wantShownValue(t *testing.T, user, heading string, setUp ...string) {
 	t.Helper()
 	client, login := g.spark(), "/home/"+user+"/.config/hearth/login/"
 	client.Wrapper = append(g.client.as(user), "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH="+login+"ca.pem")
 	notebook := client.StartConnectClient(t, "sc://hearth.example.org:15002/;token="+e2e.ReadToken(t, g.client.path(login+"token")).Reveal())
+	for _, code := range setUp {
+		notebook.Eval(t, code)
+	}
 	notebook.Want(t, g.block(t, heading, "python"), strings.TrimSpace(g.block(t, heading, "text")))
 }
 
@@ -88,7 +91,8 @@ func TestSparkTools_DeltaLake(t *testing.T) {
 	g.client.write(t, "/home/ann/orders.py", g.block(t, job, "python"))
 	g.wantShownOutput(t, job)
 	g.run(t, g.block(t, notebook, "sh")).Succeed(t)
-	g.wantShownValue(t, ann, notebook)
+	// The jar has the same Python package as PyPI.
+	g.wantShownValue(t, ann, notebook, `import glob, sys; sys.path += glob.glob("`+g.shared+`/maven/io/delta/delta-spark_4.1*/*/*.jar")`)
 }
 
 const kafkaProperties = `process.roles=broker,controller
