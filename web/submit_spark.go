@@ -34,6 +34,7 @@ func sparkSpecOf(
 	if _, ok := in.GetFiles()[req.Resource]; ok {
 		req.Resource = "./" + req.Resource
 	}
+	req.SetMaster(app.GetConf()["spark.master"])
 	var addrs []string
 	for _, m := range cluster.Masters {
 		if m.SparkAddr != "" {

@@ -108,13 +108,13 @@ func TestSparkClusterMode_DifferencesFromALaptop(t *testing.T) {
 		t.Setenv("TZ", "Pacific/Chatham")
 		got := c.Run(t, "spark", "submit", "--follow", writeScript(t, "job.py", `import hearth_spark
 for table in "ab":
-    spark = hearth_spark.connect(conf={"spark.master": "local[*]", "spark.driver.memory": "4g", "spark.jars.packages": "a:b:1"})
+    spark = hearth_spark.connect(conf={"spark.master": "local[1]", "spark.driver.memory": "4g"})
     spark.sql(f"create table {table} (n int) using csv")
     spark.stop()
 hearth_spark.connect(secrets={"KEY": "key"})`)).WantCode(t, 0)
 		for text, want := range map[string]int{
-			"so it gets no executors": 1, "--conf spark.driver.memory=4g": 1, "--conf spark.jars.packages=a:b:1": 1,
-			"--env TZ=Pacific/Chatham": 1, "a catalog that ends with this job": 1, "--secret KEY=key": 1, "too late": 2,
+			"so it gets no executors": 1, "--conf spark.driver.memory=4g": 1,
+			"--env TZ=Pacific/Chatham": 1, "a catalog that ends with this job": 1, "--secret KEY=key": 1, "too late": 1,
 		} {
 			if n := strings.Count(got.Stdout+got.Stderr, text); n != want {
 				t.Errorf("got %q %d times, want %d:\n%s", text, n, want, got.Stderr)

@@ -46,7 +46,7 @@ type sparkOption struct {
 
 func sparkOptions() []sparkOption {
 	return []sparkOption{
-		{"master", masterProperty, "spark://HOST:PORT,...; must be the chosen cluster", plainOption},
+		{"master", masterProperty, "local[N] to run all tasks in the driver, or the chosen cluster's URL", plainOption},
 		{"deploy-mode", deployModeProperty, "must be cluster", plainOption},
 		{"remote", remoteProperty, "not supported; use spark-submit for Spark Connect", plainOption},
 		{"chdir", sparkconf.Chdir, chdirUsage, plainOption},
@@ -142,6 +142,7 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *submit.Pro
 	}
 	f.AddCommonProperties(cmd, given)
 	ps.Add(checkClusterMode(given))
+	f.master = given[masterProperty]
 	props := f.defaults(env, ps)
 	warnOfFileSyntax(cmd, props)
 	if props[remoteProperty] != "" || config.Getenv(env, "SPARK_REMOTE") != "" {
@@ -167,9 +168,11 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *submit.Pro
 // Defaults are exempt, because client mode or YARN often share them.
 func checkClusterMode(given map[string]string) error {
 	var errs []error
-	if master, ok := given[masterProperty]; ok && !strings.HasPrefix(master, "spark://") {
+	master, ok := given[masterProperty]
+	if ok && !strings.HasPrefix(master, "spark://") && !sparksubmit.IsLocalMaster(master) {
 		errs = append(errs, fmt.Errorf("--master %q: remove it (or spark.master), because this command always submits "+
-			"to your Hearth cluster; to run the job elsewhere, use spark-submit", master))
+			"to your Hearth cluster, where local[4] runs a job inside its driver; "+
+			"to run the job elsewhere, use spark-submit", master))
 	}
 	mode, ok := given[deployModeProperty]
 	if ok && model.ParseChoice(mode, submit.DeployCluster) != submit.DeployCluster {

@@ -38,6 +38,7 @@ type sparkFlags struct {
 	kill, status    string
 	sql             sqlFlags
 
+	master    string            // from the command line, and not from defaults
 	variables map[string]string // of --env and --env-file
 	keytab    localKeytab
 }
@@ -68,7 +69,7 @@ is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
 the job receives only the variables of --env and --env-file. The cluster's defaults
 ("hearth settings get") apply to the properties that you do not set. Lists such as
 --packages and --secret add to those defaults, and "" clears a list. The rarer
-options of spark-submit, such as --master, --repositories, --status and --kill, are
+options of spark-submit, such as --repositories, --status and --kill, are
 accepted too. Settings for YARN or Kubernetes are translated if they have an exact
 equivalent, and otherwise cause a warning.
 
@@ -179,7 +180,7 @@ func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"driver-java-options")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "num-executors", "total-executor-cores",
-		"driver-memory", "driver-cores", "queue")
+		"driver-memory", "driver-cores", "master", "queue")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
 	cmdutil.GroupFlags(cmd, "Dependency flags",
@@ -190,7 +191,7 @@ func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"retries", "supervise", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	submit.GroupRecurringFlags(cmd, s)
 	rare := []string{
-		"master", "deploy-mode", "remote", "status", "kill", "extra-properties-file", "load-spark-defaults",
+		"deploy-mode", "remote", "status", "kill", "extra-properties-file", "load-spark-defaults",
 		"exclude-packages", "repositories",
 		"driver-default-class-path", "driver-library-path",
 	}
@@ -277,6 +278,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 	ps.Add(err)
 	ps.Add(f.Python.CheckStartDir(args[0], req.Args))
 	script := f.setProgram(cmd, s, &req, args[0], &ps)
+	req.SetMaster(f.master)
 	f.checkCode(cmd, s, req, script)
 	for _, o := range sparkOptions() {
 		if o.kind == filesOption && req.Properties[o.property] != "" {

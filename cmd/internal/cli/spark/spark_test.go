@@ -51,6 +51,7 @@ func TestSparkSubmit_ShipsLocalFiles(t *testing.T) {
 		Properties: map[string]string{
 			"spark.app.name": "etl", "spark.driver.supervise": "true", "spark.a": "b=c", "spark.cores.max": "4",
 			sparksubmit.VersionProperty: "3.5", "spark.submit.pyFiles": "./lib.py,s3a://b/deps.zip", "spark.files": "./copy",
+			sparksubmit.MasterProperty: "cluster",
 		},
 	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(sparksubmit.Request{})); diff != "" {
@@ -88,13 +89,30 @@ func TestSparkSubmit_UploadsLargeFiles(t *testing.T) {
 	}
 }
 
+func TestSparkSubmit_SaysWhatALocalMasterMeans(t *testing.T) {
+	for line, want := range map[string]string{
+		"DIR/app.py":                                 "cluster",
+		"--master spark://m1 DIR/app.py":             "cluster",
+		"--master local[4] DIR/app.py":               "local[4]",
+		"-c spark.master=local[*,3] DIR/app.py":      "local[*,3]",
+		"--class a.Main file:/a.jar":                 "",
+		"--master local --class a.B file:/a.jar":     "local",
+		"-c spark.submitter.master=local file:/a.py": "local",
+	} {
+		req, err := sparkRequest(t, line)
+		if got := req.Properties["spark.submitter.master"]; err != nil || got != want {
+			t.Errorf("%s: got %q, %v; want %q", line, got, err, want)
+		}
+	}
+}
+
 func TestSparkSubmit_RejectsInvalid(t *testing.T) {
 	for line, want := range map[string]string{
 		"--master yarn DIR/app.py":            `"yarn": remove it`,
 		"--master k8s://https://h DIR/app.py": "remove it",
 		"--deploy-mode=client DIR/app.py":     `"client": remove it`,
 		"--master spark://a:b DIR/app.py":     "must be between",
-		"-c spark.master=local DIR/app.py":    "remove it (or spark.master)",
+		"-c spark.master=local[0] DIR/app.py": "remove it (or spark.master)",
 		"--deploy-mode client DIR/app.py":     "use spark-submit for client mode",
 		"--remote sc://h DIR/app.py":          "Spark Connect",
 		"--properties-file DIR/no DIR/app.py": "--properties-file: open",

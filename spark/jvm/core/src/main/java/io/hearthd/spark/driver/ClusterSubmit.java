@@ -45,6 +45,9 @@ final class ClusterSubmit extends SparkSubmit {
     SqlServers.refuseIfOpen(
         (String) result._4(), args.childArgs().mkString("\0").split("\0"), conf);
     conf.set("spark.submit.deployMode", "cluster");
+    if (LocalMaster.isSubmitted(conf)) {
+      conf.set(LocalMaster.MASTER, conf.get(LocalMaster.SUBMITTED));
+    }
     if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
       conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
     }

@@ -40,9 +40,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
     "spark.driver.memory",
     "spark.driver.extraJavaOptions",
     "spark.driver.extraClassPath",
-    "spark.driver.extraLibraryPath",
-    "spark.jars.packages",
-    "spark.jars"
+    "spark.driver.extraLibraryPath"
   };
 
   private static final long HALF_A_YEAR_SECONDS = 182L * 24L * 3600L;
@@ -69,18 +67,18 @@ public final class Differences extends SparkListener implements DriverPlugin {
     followNotebook();
   }
 
-  private static synchronized void warn(String text) {
+  static synchronized void warn(String text) {
     if (WARNED.add(text)) {
       System.err.println("WARNING: Hearth: " + text);
     }
   }
 
   private void checkMaster() {
-    if (context.isLocal()) {
+    if (context.isLocal() && !LocalMaster.isSubmitted(context.conf())) {
       warn(
           String.format(
               "the program has chosen the master %s, so it gets no executors and runs entirely in"
-                  + " its driver, which has a heap of %s; remove .master(...) to use the cluster",
+                  + " its driver, which has a heap of %s; to use the cluster, name no master",
               context.master(), System.getProperty("spark.driver.memory")));
     }
   }
@@ -107,7 +105,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
     for (String name : STARTUP_PROPERTIES) {
       String wanted = conf.get(name, "");
       if (!isApplied(name, wanted, System.getProperty(name, ""))) {
-        String shown = name.endsWith("Options") ? "..." : wanted.replaceAll("[^/]*@|\\?[^,]*", "");
+        String shown = name.endsWith("Options") ? "..." : wanted;
         warn(
             String.format(
                 "the program sets %1$s after its driver has started, which is too late for the"
@@ -123,7 +121,7 @@ public final class Differences extends SparkListener implements DriverPlugin {
           || !submitted.equals("1024m")
           || wanted.equalsIgnoreCase("1g");
     }
-    // SparkContext adds options of its own, and SparkSubmit turns paths into URLs.
+    // SparkContext adds options of its own.
     String own = wanted;
     if (name.endsWith("Options")) {
       own = ZONE_OPTION.matcher(own).replaceAll("");

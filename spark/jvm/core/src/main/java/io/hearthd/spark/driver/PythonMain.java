@@ -5,6 +5,7 @@ import java.io.File;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import org.apache.spark.SparkConf;
 import org.apache.spark.deploy.PythonRunner;
 
 /** Runs a Python program through Hearth's script, which ends it after a failure. */
@@ -25,6 +26,19 @@ public final class PythonMain {
     List<String> changed = new ArrayList<>(Arrays.asList(args));
     changed.set(0, SCRIPT.toURI().toString());
     changed.add(2, PythonRunner.formatPath(args[0], false));
-    PythonRunner.main(changed.toArray(new String[0]));
+    SparkConf submitted = new SparkConf(); // SparkSubmit has set the system properties
+    LocalMaster master = new LocalMaster(submitted);
+    if (submitted.contains(LocalMaster.SUBMITTED)) {
+      ProgramContext.install(submitted, master);
+    }
+    boolean failed = true;
+    try {
+      PythonRunner.main(changed.toArray(new String[0]));
+      failed = false;
+    } finally {
+      if (failed) {
+        master.offerDriver();
+      }
+    }
   }
 }

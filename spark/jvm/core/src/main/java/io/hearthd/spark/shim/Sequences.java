@@ -11,6 +11,7 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.metric.SQLMetricInfo;
 import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
 import org.apache.spark.storage.RDDInfo;
+import scala.Option;
 import scala.Tuple2;
 
 /** Spark's methods that return a Seq, which is another type in Scala 2.12 than in 2.13. */
@@ -29,4 +30,15 @@ public interface Sequences {
   List<Path> rootPaths(FileIndex index);
 
   List<FileStatus> eventLogFiles(EventLogFileReader log);
+
+  /**
+   * Downloads packages with their dependencies as --packages does, and returns the jars. The lists
+   * are separated by commas. Excludes, repositories and ivyHome may be null.
+   */
+  List<String> resolvePackages(
+      String packages,
+      String excludes,
+      String repositories,
+      String ivyHome,
+      Option<String> settings);
 }

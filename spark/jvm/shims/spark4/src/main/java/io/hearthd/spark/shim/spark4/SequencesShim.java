@@ -13,6 +13,9 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.metric.SQLMetricInfo;
 import org.apache.spark.sql.execution.ui.SparkListenerDriverAccumUpdates;
 import org.apache.spark.storage.RDDInfo;
+import org.apache.spark.util.DependencyUtils;
+import scala.Function6;
+import scala.Option;
 import scala.Tuple2;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -29,6 +32,8 @@ public final class SequencesShim implements Sequences {
   private final Function<SparkPlanInfo, Seq<SQLMetricInfo>> metrics = SparkPlanInfo::metrics;
   private final Function<SparkListenerDriverAccumUpdates, Seq<Tuple2<Object, Object>>>
       accumUpdates = SparkListenerDriverAccumUpdates::accumUpdates;
+  private final Function6<Boolean, String, String, String, String, Option<String>, Seq<String>>
+      resolve = DependencyUtils::resolveMavenDependencies;
 
   @Override
   public List<RDDInfo> rddInfos(StageInfo stage) {
@@ -63,5 +68,16 @@ public final class SequencesShim implements Sequences {
   @Override
   public List<Tuple2<Object, Object>> accumUpdates(SparkListenerDriverAccumUpdates event) {
     return CollectionConverters.asJava(accumUpdates.apply(event));
+  }
+
+  @Override
+  public List<String> resolvePackages(
+      String packages,
+      String excludes,
+      String repositories,
+      String ivyHome,
+      Option<String> settings) {
+    return CollectionConverters.asJava(
+        resolve.apply(true, excludes, packages, repositories, ivyHome, settings));
   }
 }
