@@ -14,8 +14,8 @@ import (
 const MaxBytes = 64 << 10
 
 const (
-	// hiddenDollar cannot be part of a file, because usertext refuses it.
-	hiddenDollar = "\x00"
+	// These cannot be part of a file, because usertext refuses NUL.
+	hiddenDollar, hiddenBackslash = "\x00d", "\x00b"
 	// commentStart is a # that the library takes for a comment even after a tab or a no-break space. It begins with a
 	// line separator, which is white space for the library, so that it can be told from a " #" between quotes.
 	commentStart = "\u2028 #"
@@ -23,6 +23,7 @@ const (
 
 var (
 	afterOtherSpace = regexp.MustCompile(`([\t\x{a0}])#`)
+	openingQuote    = regexp.MustCompile(`^[^=]*=[\s\x{a0}]*(["'])`)
 	// reference captures the name and the default in ${NAME} and ${NAME:-default}.
 	reference = regexp.MustCompile(`\$\{([^}:]*)(?::-([^}]*))?\}`)
 )
@@ -35,7 +36,7 @@ func Read(path string, lookUp func(name string) (string, bool)) (map[string]stri
 		return nil, err
 	}
 	text = afterOtherSpace.ReplaceAllString(strings.ReplaceAll(text, "$", hiddenDollar), "${1}"+commentStart)
-	restore := strings.NewReplacer(hiddenDollar, "$", commentStart, "#")
+	restore := strings.NewReplacer(hiddenDollar, "$", hiddenBackslash, `\`, commentStart, "#")
 	variables := map[string]string{}
 	// The library returns a map, so it gets one statement at a time, which keeps their order. A statement that it
 	// refuses may have a quote that closes on a later line.
@@ -63,6 +64,14 @@ func Read(path string, lookUp func(name string) (string, bool)) (map[string]stri
 
 // parseStatement returns no variable for a comment, or for a name without a value.
 func parseStatement(statement string) (parsed map[string]string, ok bool) {
+	// These are the escapes that the library reads differently from python-dotenv.
+	switch m := openingQuote.FindStringSubmatch(statement); {
+	case m == nil:
+	case m[1] == "'":
+		statement = strings.ReplaceAll(statement, `\\`, hiddenBackslash)
+	default:
+		statement = strings.NewReplacer(`\\`, hiddenBackslash, `\'`, "'", `\0`, hiddenBackslash+"0").Replace(statement)
+	}
 	hasBareName := false
 	parsed, err := dotenv.UnmarshalWithLookup(statement, func(string) (string, bool) {
 		hasBareName = true

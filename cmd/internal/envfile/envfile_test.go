@@ -24,6 +24,7 @@ func TestRead_GivesTheValueThatPythonDotenvGives(t *testing.T) {
 		"A=${NO:-d}": "d", "HOME=/h\nA=${HOME}": "/h", "A=1\nA=${A}2": "12",
 		`A="a\nb\t\"c\""`: "a\nb\t\"c\"", "A=\"a\n# b\nC=c\"": "a\n# b\nC=c", `A=C:\new`: `C:\new`, `A="C:\d"`: `C:\d`, `A='a\n'`: `a\n`,
 		`A={"k": "v"}`: `{"k": "v"}`, "A=it's": "it's", "A\u00a0=\u00a0x\u00a0# c": "x",
+		`A='a\\b'`: `a\b`, `A="a\\n"`: `a\n`, `A="it\'s"`: "it's", `A="C:\01"`: `C:\01`,
 		// python-dotenv cannot read these.
 		"\xef\xbb\xbfA=ü\r\n": "ü", "\xff\xfeA\x00=\x00\xfc\x00\r\x00\n\x00": "ü", "# M\xe4rz\nA=x": "x",
 	} {

@@ -135,6 +135,15 @@ func TestKnownKeys_ReachTheProcessButNotTheMastersDisk(t *testing.T) {
 	}
 	job := string(submit("--wait").App(t))
 	submit("--name", "nightly", "--schedule", "@yearly")
+	envFile := filepath.Join(filepath.Dir(keytab), ".env")
+	if err := os.WriteFile(envFile, []byte("URL='"+secretValue+"'\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	c.As(t, ann, "submit", "--follow", "--private-dir", "--env-file", envFile, "--", "sh", "-c", `echo "error: ${#URL} bytes" >&2; exit 3`).
+		WantCode(t, 3).WantStderr(t, fmt.Sprint(len(secretValue), " bytes"))
+	if out := c.As(t, ann, "job", "list", "--all", "-o", "json").WantCode(t, 0).Stdout; strings.Contains(out, fmt.Sprint(len(secretValue), " bytes")) {
+		t.Errorf("the masters store the output of a job with --env-file:\n%s", out)
+	}
 	if out := c.As(t, ann, "job", "download", "--dry-run", job).WantCode(t, 0).Stdout; !strings.Contains(out, "result") || strings.Contains(out, "keytab") {
 		t.Errorf("got the downloads %q, want only the result", out)
 	}
