@@ -15,7 +15,7 @@ const (
 	MaxRequirementsBytes = 120 << 10
 	// MaxPythonLockBytes bounds the result of a resolution, which has one short line per package.
 	MaxPythonLockBytes = 32 << 10
-	// PreparingPython is the reason of a LAUNCHING process that waits for its environment.
+	// PreparingPython starts the reason of a LAUNCHING process that waits for its environment.
 	PreparingPython = "preparing the Python environment"
 )
 
@@ -177,5 +177,5 @@ func checkPylock(text string) error {
 
 // PreparesPython reports whether the process waits for its Python environment.
 func (e *Executor) PreparesPython() bool {
-	return e.State == ExecutorLaunching && e.PID == 0 && e.Reason == PreparingPython
+	return e.State == ExecutorLaunching && e.PID == 0 && strings.HasPrefix(e.Reason, PreparingPython)
 }

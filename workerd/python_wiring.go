@@ -92,7 +92,7 @@ func (l *launching) activatePython(context.Context) error {
 func (l *launching) WatchBuild(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, kill := context.WithCancelCause(ctx)
 	l.background.Go(func() { l.watchKill(ctx, l.ref, func() { kill(reconcile.ErrKilledDuringFetch) }) })
-	stopReports := l.reportProgress(ctx, killPollInterval, func() string { return model.PreparingPython })
+	stopReports := l.reportProgress(ctx, killPollInterval, func() string { return l.python.Status(l.ref.Job) })
 	return ctx, func() { kill(nil); stopReports() }
 }
 

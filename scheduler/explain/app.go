@@ -324,8 +324,8 @@ func (x *Explainer) starting(a *model.Job) []api.WhyReason {
 	doing := "starting"
 	n := 0
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
-		if e.PreparesPython() {
-			doing = model.PreparingPython
+		if e.PreparesPython() && len(e.Reason) > len(doing) { // the longer reason names a package
+			doing = e.Reason
 		}
 		if e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching {
 			n++

@@ -118,7 +118,7 @@ func (x *Explainer) process(d *model.Job) []api.WhyReason {
 	case model.ExecutorPlaced, model.ExecutorLaunching:
 		at.Code, at.Text = api.WhyStarting, fmt.Sprintf("the driver is starting on %s", x.workerText(e.Worker))
 		if e.PreparesPython() {
-			at.Text = fmt.Sprintf("the driver is %s on %s", model.PreparingPython, x.workerText(e.Worker))
+			at.Text = fmt.Sprintf("the driver is %s on %s", e.Reason, x.workerText(e.Worker))
 		}
 	case model.ExecutorKilling, model.ExecutorStuck:
 		at.Code = api.WhyEnding

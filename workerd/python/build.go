@@ -198,6 +198,20 @@ func (run *build) close() {
 	run.release()
 }
 
+// Status returns the reason of a process of app that waits for its environment. It names the packages that uv is
+// compiling, because that can take many minutes.
+func (b *Builder) Status(app model.JobID) string {
+	for key, job := range b.running.Range {
+		if run, ok := key.(*build); ok && job == app {
+			building := cmp.Or(uv.Building(run.output("stderr")), uv.Building(run.output(uv.FirstTryFile)))
+			if building != "" {
+				return model.PreparingPython + " (" + building + ")"
+			}
+		}
+	}
+	return model.PreparingPython
+}
+
 // runUV runs c through the supervisor, and calls succeeded before it closes the build.
 func (p *preparation) runUV(ctx context.Context, c uv.Command, succeeded func(*build) error) error {
 	var wheels []string
@@ -214,6 +228,8 @@ func (p *preparation) runUV(ctx context.Context, c uv.Command, succeeded func(*b
 		return err
 	}
 	defer run.close()
+	p.builder.running.Store(run, p.Request.Ref.Job)
+	defer p.builder.running.Delete(run)
 	secrets := p.indexSecrets()
 	run.request.Env = c.AddEscaped(secrets.AddTo(run.request.Env))
 	exit, err := p.Agent.RunBuild(ctx, run.request)
@@ -226,7 +242,7 @@ func (p *preparation) runUV(ctx context.Context, c uv.Command, succeeded func(*b
 	if exit.Code == 0 {
 		return succeeded(run)
 	}
-	stderr := run.output("stderr")
+	stderr := uv.WithoutProgress(run.output("stderr"))
 	message, permanent := uv.Failure(stderr)
 	if len(secrets) > 0 || c.HasCredentials(run.request.Env) {
 		message, permanent = uv.FailureWithoutOutput(stderr, p.Request.Spec.Python)

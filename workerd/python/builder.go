@@ -52,6 +52,7 @@ type Builder struct {
 
 	// flights has a *flight for each application that is being resolved and each environment that is being built.
 	flights  sync.Map
+	running  sync.Map                    // has the application of each *build whose uv runs
 	failures expiringMap[error]          // by the key of an optional environment
 	listings expiringMap[packageListing] // by owner and interpreter
 	saving   sync.Mutex                  // orders the calls of SaveFailure

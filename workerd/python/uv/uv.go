@@ -69,15 +69,15 @@ fi`
 value = lambda m: os.environb.get(m[1], m[0])
 sys.stdout.buffer.write(re.sub(rb"\$\{([A-Z0-9_]+)\}", value, sys.stdin.buffer.read()))'`
 	installPylock = expandVariables + ` <pylock.toml >pylock.expanded.toml &&
-"$uv" pip install -q "$@" -r pylock.expanded.toml && rm pylock.expanded.toml`
+"$uv" pip install "$@" -r pylock.expanded.toml && rm pylock.expanded.toml`
 	// uv cannot resolve against a pylock.toml, only against what it has installed from one.
 	addSparkToPylock = `"$uv" pip freeze >frozen.txt && ` + capPyArrow + ` && ` + selectPins + ` frozen.txt &&
 "$uv" pip install -q "$@" -c frozen.txt -c bounds.txt -r spark.txt && "$uv" pip freeze`
 
 	// The lock is only a constraint, so it cannot add a package.
-	installLocked     = `"$uv" pip install -q "$@" -c lock.txt -r spark.txt`
+	installLocked     = `"$uv" pip install "$@" -c lock.txt -r spark.txt`
 	installOverridden = `
-"$uv" pip install -q "$@" --no-deps -c overrides.txt --group $bound:overridden`
+"$uv" pip install "$@" --no-deps -c overrides.txt --group $bound:overridden`
 	// seal makes an environment read-only. Python then cannot cache bytecode, so this compiles all modules but the
 	// packages' tests, which are most of the code of pandas. Some packages have files that do not compile.
 	seal = `
@@ -157,7 +157,7 @@ func (t Tool) Resolve(p *model.Python, spark string) Command {
 	if p.IsPylock() {
 		withSpark, withoutSpark = installPylock+" && "+addSparkToPylock, "true"
 	}
-	script := "(" + shortTimeouts + "; " + withSpark + ") 2>/dev/null || " + withoutSpark
+	script := "(" + shortTimeouts + "; " + withSpark + ") 2>" + FirstTryFile + " || " + withoutSpark
 	if files["spark.txt"] == "" {
 		script = withoutSpark
 	} else if p.Connect {

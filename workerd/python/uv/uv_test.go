@@ -196,3 +196,15 @@ func TestOmitted_NamesWhatNeitherLockNorUserHas(t *testing.T) {
 		}
 	}
 }
+
+func TestBuilding_NamesThePackagesThatAreNotBuiltYet(t *testing.T) {
+	const progress = "Using Python 3.11.7 environment at: venv\nResolved 3 packages in 2ms\nDownloading numpy (15.1MiB)\n Downloaded numpy\n" +
+		"   Building numpy==1.26.4\n   Building a==1\n   Building b @ git+https://u:pw@host/b\n      Built a==1\n"
+	if got, want := Building(progress), "building numpy 1.26.4, b from source"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	const failure = "  × Failed to build `numpy==1.26.4`\n      Building wheel\n"
+	if got := WithoutProgress(progress + failure); got != failure {
+		t.Errorf("got %q, want only the failure", got)
+	}
+}

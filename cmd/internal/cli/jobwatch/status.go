@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -106,7 +107,7 @@ func waitStatus(ctx context.Context, c Waiter, p Progress) (status, bool) {
 // PythonBuild says where a process waits for its Python environment, or returns "".
 func (p Progress) PythonBuild() string {
 	for _, e := range p.Executors {
-		if e.State == model.ExecutorLaunching && e.PID == 0 && e.Reason == model.PreparingPython {
+		if e.State == model.ExecutorLaunching && e.PID == 0 && strings.HasPrefix(e.Reason, model.PreparingPython) {
 			return e.Reason + " on " + e.ShownWorker()
 		}
 	}
