@@ -42,6 +42,8 @@ type Environment struct {
 type Reader struct {
 	Env  []string // of uv
 	Warn func(format string, args ...any)
+	// Python is the version that the user has chosen, or empty. uv then ignores a .python-version.
+	Python string
 	// Project is set if a project's archive is sent too. Packages in local directories then travel in that archive, so
 	// that an edit does not change the environment.
 	Project *project.Rules
@@ -137,7 +139,7 @@ func (r *Reader) readFile(ctx context.Context, location string) (Environment, er
 	if (&model.Python{Requirements: text}).IsPylock() {
 		return Environment{Python: model.Python{Requirements: foreignWheel.ReplaceAllString(text, "")}}, nil
 	}
-	if filepath.Ext(location) == ".toml" {
+	if strings.EqualFold(filepath.Ext(location), ".toml") {
 		return Environment{}, fmt.Errorf("%s is not a pylock.toml; name a requirements file, or use --project",
 			location)
 	}

@@ -36,6 +36,21 @@ func findUV() (string, error) {
 
 // uv runs uv in dir with further variables, and returns its stdout.
 func (r *Reader) uv(ctx context.Context, dir string, args []string, env ...string) (string, error) {
+	if r.Python == "" {
+		return r.runUV(ctx, dir, args, env)
+	}
+	stdout, err := r.runUV(ctx, dir, args, append(slices.Clip(env), "UV_PYTHON="+r.Python))
+	if err == nil {
+		return stdout, nil
+	}
+	// Perhaps only the workers have that version. A lock and a pure wheel are the same with any other.
+	if stdout, otherErr := r.runUV(ctx, dir, args, env); otherErr == nil {
+		return stdout, nil
+	}
+	return "", err
+}
+
+func (r *Reader) runUV(ctx context.Context, dir string, args, env []string) (string, error) {
 	path, err := findUV()
 	if err != nil {
 		return "", err

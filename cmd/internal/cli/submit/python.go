@@ -53,7 +53,7 @@ func (f *PythonFlags) bind(fs *pflag.FlagSet) {
 // The caller must call close.
 func (f *PythonFlags) load(cmd *cobra.Command, s cmdutil.Streams, script string) error {
 	f.Script, f.Properties = script, map[string]string{}
-	f.Reader.Env = s.Env
+	f.Reader.Env, f.Reader.Python = s.Env, f.version
 	f.Reader.Warn = func(format string, args ...any) { cmdutil.Warnf(cmd, format, args...) }
 	if f.project != "" {
 		if err := f.openProject(cmd.Context(), s.Env); err != nil {
