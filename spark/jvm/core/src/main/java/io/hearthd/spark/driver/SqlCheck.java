@@ -13,7 +13,8 @@ import java.util.regex.Pattern;
 /**
  * Finds what would let spark-sql succeed with a wrong result. It replaces an undefined variable
  * with nothing, leaves an undefined ${env:NAME} in the text, and ignores the failure of the
- * commands "source" and "!".
+ * commands "source" and "!". It drops a line that starts with "--" even from a string, and keeps a
+ * comment in the value of SET.
  */
 final class SqlCheck {
   /** Matches a quoted text, a comment (group 1), or the end of a statement (group 2). */
@@ -21,6 +22,14 @@ final class SqlCheck {
       Pattern.compile(
           "(?s)'(?:[^'\\\\]++|\\\\.)*+'|\"(?:[^\"\\\\]++|\\\\.)*+\"|`[^`]*+`"
               + "|(--[^\n]*+|/\\*(?!\\+).*?\\*/)|(;)");
+
+  private static final Pattern COMMENT_MARK = Pattern.compile("/\\*|\\*/");
+
+  /** Matches a template with one of Airflow's own variables, which only Airflow fills in. */
+  private static final Pattern AIRFLOW_TEMPLATE =
+      Pattern.compile(
+          "\\{\\{\\s*((prev_|next_|yesterday_|tomorrow_)?[dt]s(_nodash)?|(logical|execution)_date"
+              + "|data_interval_(start|end)|(params|macros|var|dag_run)(?=[.\\[]))\\b[^{}\\n]*}}");
 
   /** Matches ${name} and ${prefix:name}. */
   private static final Pattern REFERENCE = Pattern.compile("\\$\\{(?:(\\w+):)?(\\S+?)}");
@@ -55,7 +64,19 @@ final class SqlCheck {
    * files in the order in which they run, because a SET statement defines a variable.
    */
   String problemIn(String text) {
-    for (String statement : statements(text)) {
+    for (Statement parsed : statements(text)) {
+      String statement = parsed.code.toString().trim();
+      if (parsed.droppedLine > 0) {
+        return "has a string whose line "
+            + parsed.droppedLine
+            + " starts with --, which spark-sql drops: write \\n for the line break before it";
+      }
+      Matcher template = AIRFLOW_TEMPLATE.matcher(statement);
+      if (template.find()) {
+        return "has Airflow's "
+            + template.group()
+            + ", which Spark leaves as it is: write ${NAME}, and add --hivevar NAME=VALUE";
+      }
       if (statement.matches("(?is)source\\s.*")) {
         return "uses source, whose errors spark-sql ignores: pass that file with -i";
       }
@@ -70,6 +91,11 @@ final class SqlCheck {
         }
       }
       Matcher set = ASSIGNMENT.matcher(statement);
+      if (set.matches() && parsed.hasCommentInValue) {
+        return "has a comment in the value of SET "
+            + set.group(1)
+            + ", which Spark keeps there: move the comment after the semicolon";
+      }
       if (set.matches()) {
         variables.put(set.group(1), set.group(2));
       }
@@ -107,21 +133,59 @@ final class SqlCheck {
     return null;
   }
 
-  /** Returns the statements without their comments. */
-  private static List<String> statements(String text) {
-    List<String> statements = new ArrayList<>();
-    StringBuilder current = new StringBuilder();
+  private static final class Statement {
+    /** The text without its comments. */
+    final StringBuilder code = new StringBuilder();
+
+    /** The number of a line in the file that starts with "--" between quotes, or 0. */
+    int droppedLine;
+
+    /** Whether a comment that spark-sql does not drop follows an equals sign. */
+    boolean hasCommentInValue;
+  }
+
+  private static List<Statement> statements(String text) {
+    List<Statement> statements = new ArrayList<>();
+    Statement current = new Statement();
     int end = 0;
-    for (Matcher m = TOKEN.matcher(text); m.find(); end = m.end()) {
-      current.append(text, end, m.start());
+    for (Matcher m = TOKEN.matcher(text); m.find(end); ) {
+      current.code.append(text, end, m.start());
+      end = m.end();
       if (m.group(2) != null) {
-        statements.add(current.toString().trim());
-        current.setLength(0);
+        statements.add(current);
+        current = new Statement();
+      } else if (m.group(1) == null) {
+        current.code.append(m.group());
+        int lineBreak = m.group().indexOf("\n--");
+        if (lineBreak >= 0) {
+          current.droppedLine = text.substring(0, m.start() + lineBreak).split("\n", -1).length + 1;
+        }
       } else {
-        current.append(m.group(1) == null ? m.group() : " ");
+        char before = m.start() == 0 ? '\n' : text.charAt(m.start() - 1);
+        boolean isBlock = m.group().startsWith("/*");
+        // Without a space before it, the text is more likely a glob, as in /data/*/a*/b.
+        boolean isKept = Character.isWhitespace(before) && (isBlock || before != '\n');
+        if (isKept && !current.hasCommentInValue) {
+          current.hasCommentInValue = current.code.indexOf("=") >= 0;
+        }
+        current.code.append(' ');
+        end = isBlock ? endOfComment(text, m.start(), end) : end;
       }
     }
-    statements.add((current + text.substring(end)).trim());
+    current.code.append(text.substring(end));
+    statements.add(current);
     return statements;
+  }
+
+  /** Spark's comments nest. firstEnd is the result for a comment whose marks do not pair up. */
+  private static int endOfComment(String text, int start, int firstEnd) {
+    int depth = 0;
+    for (Matcher m = COMMENT_MARK.matcher(text).region(start, text.length()); m.find(); ) {
+      depth += m.group().equals("/*") ? 1 : -1;
+      if (depth == 0) {
+        return m.end();
+      }
+    }
+    return firstEnd;
   }
 }

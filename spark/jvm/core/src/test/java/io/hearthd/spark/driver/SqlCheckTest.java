@@ -40,6 +40,25 @@ class SqlCheckTest {
   }
 
   @Test
+  void refusesAStringFromWhichALineWouldBeDropped() {
+    assertTrue(problem("SELECT 1;\nSELECT 'a\n-- b\nc'").startsWith("has a string whose line 3 "));
+    assertTrue(problem("SELECT \"a\n--\"").startsWith("has a string whose line 2 "));
+    assertNull(problem("SELECT 'a\n -- b', 'c\\n-- d'\n-- it's\n, 'e'"));
+    assertNull(problem("/* a /* b */ it's */\n-- c\nSELECT 'd'"));
+  }
+
+  @Test
+  void refusesACommentOrATemplateThatWouldBecomeAValue() {
+    assertTrue(
+        problem("SET day=1 -- today\n;").startsWith("has a comment in the value of SET day"));
+    assertTrue(problem("SET day=1 /* today */;").startsWith("has a comment"));
+    assertNull(problem("  -- a=b\nSET a=1\n-- c\n; -- d\nSET p=/a/*/b*/c; SELECT a=1 -- e\n;"));
+    assertTrue(problem("SELECT '{{ ds }}'").startsWith("has Airflow's {{ ds }},"));
+    assertTrue(problem("SELECT {{params.n}}").startsWith("has Airflow's"));
+    assertNull(problem("SELECT '{{name}}', '{{1,2},{3}}' -- {{ ds }}"));
+  }
+
+  @Test
   void refusesCommandsWhoseFailureIsIgnored() {
     assertTrue(problem("SELECT 1;\n-- next\nSOURCE b.sql;").startsWith("uses source"));
     assertTrue(problem("!false").startsWith("runs a shell command"));
