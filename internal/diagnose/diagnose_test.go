@@ -172,6 +172,8 @@ func TestProgram_NamesTheSetting(t *testing.T) {
 		"Kryo serialization failed: Buffer overflow. Available: 0":                                      "buffer.max",
 		"java.lang.OutOfMemoryError: Cannot reserve 8 bytes of direct buffer memory":                    "MaxDirectMemorySize",
 		`java.io.IOException: Cannot run program "/env/python3.9": error=2`:                             "--python",
+		`java.io.IOException: Cannot run program "Rscript": error=2, No such file or directory`:         "install R",
+		`java.io.IOException: Cannot run program "jq": error=2, No such file or directory`:              "install it",
 		"Error: Failed to load class Missing.":                                                          "--class",
 		"java.sql.SQLException: No suitable driver":                                                     "class path",
 		`PSQLException: FATAL: password authentication failed for user "shop"`:                          "secret",

@@ -147,6 +147,16 @@ var rules = append(kerberosRules(), []rule{ //nolint:gochecknoglobals // a const
 		executor: "set --python, or correct spark.pyspark.python",
 	},
 	{
+		pattern:  regexp.MustCompile(`Cannot run program "[^"]*Rscript".*`),
+		cause:    "R cannot be started",
+		executor: "install R on the workers, or correct spark.r.command",
+	},
+	{
+		pattern:  regexp.MustCompile(`Cannot run program "[^"]*".*error(=|: )2\b.*`),
+		cause:    "a program is missing",
+		executor: "install it on the workers, or send it with the job",
+	},
+	{
 		pattern:  regexp.MustCompile(`Python worker exited unexpectedly`),
 		cause:    "Python crashed or was killed",
 		executor: "raise spark.executor.memoryOverhead, or set spark.python.worker.faulthandler.enabled",

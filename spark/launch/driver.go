@@ -39,10 +39,12 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 		p.Warnings = append(p.Warnings, stockWorkerWarning)
 	}
 	reviseExecutorEnv(props, ParseEnv(o.Spec.Command.Env), j.env)
+	dropJupyter(props, sparkconf.DriverPython)
+	dropJupyter(j.env, driverPythonVar)
 	if o.Spec.Python != nil {
 		const python = sparkconf.PythonInPath
 		props[sparkconf.Python], props[sparkconf.DriverPython] = python, python
-		j.env["PYSPARK_PYTHON"], j.env["PYSPARK_DRIVER_PYTHON"] = python, python // for Spark Connect
+		j.env["PYSPARK_PYTHON"], j.env[driverPythonVar] = python, python // for Spark Connect
 		// PySpark would give these to its Python workers, which would then leave the virtual environment.
 		for _, name := range []string{"PATH", "PYTHONHOME", "VIRTUAL_ENV"} {
 			delete(props, sparkconf.ExecutorEnvPrefix+name)
@@ -73,6 +75,16 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
 	p.Env, p.Files, p.Keys = j.env, files, knownKeys(props)
 	return p, nil
+}
+
+const driverPythonVar = "PYSPARK_DRIVER_PYTHON"
+
+// dropJupyter removes a setting of the driver's Python that names Jupyter. Many installations have one, so that the
+// pyspark shell opens a notebook, but Jupyter cannot run a script.
+func dropJupyter(settings map[string]string, name string) {
+	if strings.HasPrefix(filepath.Base(settings[name]), "jupyter") {
+		delete(settings, name)
+	}
 }
 
 // stockWorkerWarning is shorter than sparkconf.StockClusterNotice, because the worker cuts a warning at 200 characters.

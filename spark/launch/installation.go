@@ -98,6 +98,7 @@ func (in *Installation) load(ctx context.Context, home string, configure func(*e
 	// With SPARK_ENV_LOADED, Spark's scripts do not source the file a second time.
 	maps.Copy(in.Env, Env{"SPARK_HOME": in.Home, "SPARK_SCALA_VERSION": in.Scala, "SPARK_ENV_LOADED": "1"})
 	ensureUTF8(in.Env)
+	dropJupyter(in.Env, driverPythonVar)
 	in.Java, err = findJava(in.Env)
 	return err
 }

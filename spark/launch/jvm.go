@@ -170,13 +170,27 @@ func tempOptions(dir string) []string {
 	return []string{"-Djava.io.tmpdir=" + dir, "-Dhadoop.tmp.dir=" + dir}
 }
 
+// quotedOrComment matches an escaped character or a quoted text, which it captures, or else a comment.
+var quotedOrComment = regexp.MustCompile(`(?m)(\\.|"(?:\\.|[^"\\])*"|'[^']*')|(?:^|[\t\pZ])#.*`)
+
 func parseJavaOptions(data []byte) ([]string, error) {
-	text, err := usertext.Decode(data)
+	text, err := usertext.Decode(data, usertext.HashComment)
 	if err != nil {
 		return nil, err
 	}
-	return sparkconf.SplitOptions(text)
+	options, err := sparkconf.SplitOptions(quotedOrComment.ReplaceAllString(text, "$1"))
+	for i, word := range options {
+		// Java would take any other word for the main class. The error does not quote it, as it may be a password.
+		isValue := i > 0 && takesValue.MatchString(options[i-1])
+		if !isValue && strings.IndexAny(word, "-@") != 0 {
+			return nil, fmt.Errorf("word %d is no JVM option; start a comment with #, and quote any spaces", i+1)
+		}
+	}
+	return options, err
 }
+
+// takesValue matches the JVM options whose value is the next word, as in --add-opens java.base/java.io=ALL-UNNAMED.
+var takesValue = regexp.MustCompile(`^(--[\w-]+|-p|-cp|-classpath)$`)
 
 // readConf parses a file in env's configuration directory. A file that is missing, or that the process
 // may not read, counts as empty. The worker warns about the latter when it starts.

@@ -215,13 +215,31 @@ func TestLoad_ReadsModuleOptions(t *testing.T) {
 
 func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	in := testInstallation()
-	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{"java-opts": "-Da='b c'\n-Dd\n"})
+	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{"java-opts": "# it's M\xe4rz\n-Da='b #c'\u00a0# \"\n-Dd=#1 --add-opens a/b"})
 	p, err := in.Process(&wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}, Node{}, testPaths())
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := slices.Concat(tempOptions("/t"), executorDefaults(), []string{"-Da=b c", "-Dd", "-cp"}) // the last value of a property counts
+	want := slices.Concat(tempOptions("/t"), executorDefaults(), []string{"-Da=b #c", "-Dd=#1", "--add-opens", "a/b", "-cp"}) // the last value of a property counts
 	diff(t, "options", p.Argv[2:2+len(want)], want)
+
+	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{"java-opts": "-Da=b c"})
+	if _, err := in.Process(driverRequest(nil), Node{}, testPaths()); err == nil || !strings.Contains(err.Error(), "java-opts: word 2") {
+		t.Errorf("got %v, want an error that names the file", err)
+	}
+}
+
+func TestProcess_DriverIgnoresJupyterAsItsPython(t *testing.T) {
+	home := newHome(t, map[string]string{coreJar: "", "conf/spark-env.sh": "JAVA_HOME=$SPARK_HOME/jdk\nPYSPARK_DRIVER_PYTHON=/opt/bin/jupyter-lab"})
+	in, err := Load(t.Context(), home, []string{"PATH=" + os.Getenv("PATH")}, func(*exec.Cmd) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	diff(t, "the worker's variable", in.Env[driverPythonVar], "")
+	for python, want := range map[string]string{"jupyter": "", "/opt/bin/python": "/opt/bin/python"} {
+		p, written := driverOf(t, testInstallation(), driverRequest(props{"spark.pyspark.driver.python": python}, driverPythonVar+"="+python), Node{})
+		diff(t, "the job's settings", []string{p.Env[driverPythonVar], written["spark.pyspark.driver.python"]}, []string{want, want})
+	}
 }
 
 func TestShuffleService_AuthenticatesWithTLSOrSecret(t *testing.T) {
