@@ -185,7 +185,7 @@ func (o Options) prepare() (*plan, error) {
 		bad("joblog -: standard output is not supported; name a file")
 	}
 	dir := o.ResultsDir
-	namesResultFile := slices.Contains([]string{".csv", ".tsv", ".json"}, filepath.Ext(dir))
+	namesResultFile := slices.Contains([]string{".csv", ".tsv", ".json"}, strings.ToLower(filepath.Ext(dir)))
 	if dir == "-" || placeholders.MatchString(dir) || namesResultFile {
 		bad("results %q: must be a directory; placeholders, CSV and JSON are not supported", dir)
 	}

@@ -101,11 +101,11 @@ func dryRun(ctx context.Context, p *plan, in *inputs, stdout io.Writer) (int, er
 		if errors.Is(err, io.EOF) {
 			return 0, nil
 		}
-		if err == nil {
-			err = p.checkPositions(len(rec.inputs))
-		}
 		if err != nil {
 			return CodeUsage, err
+		}
+		if err := p.checkPositions(len(rec.inputs)); err != nil {
+			return CodeUsage, fmt.Errorf("input %d (%s): %w", rec.seq, shortInputs(rec.inputs), err)
 		}
 		command := p.command.Expand(rec.inputs, rec.seq, strconv.Itoa(n%max(1, p.Jobs)+1))
 		if err := write(stdout, &body{data: []byte(command + "\n")}, p.tag(rec.inputs)); err != nil {

@@ -498,3 +498,19 @@ func TestRun_Tag(t *testing.T) {
 		t.Errorf("%v, stdout %q, stderr %q", r.err, r.stdout, r.stderr)
 	}
 }
+
+func TestRun_DryRunNamesTheInputThatLacksAColumn(t *testing.T) {
+	p, err := Options{Command: "sim --seed {2} --city {1}", Sources: lists([]string{"south,1", "north;1"}), Colsep: ","}.prepare()
+	if err != nil {
+		t.Fatal(err)
+	}
+	in, err := openInputs(p, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.close()
+	var out strings.Builder
+	if _, err := dryRun(t.Context(), p, in, &out); err == nil || !strings.Contains(err.Error(), "north;1") {
+		t.Errorf("got the commands %q and the error %v, want an error about the second input", out.String(), err)
+	}
+}

@@ -91,14 +91,16 @@ func parsePlaceholders(s string) (Template, error) {
 	return t, nil
 }
 
-// checkPositions rejects a placeholder that needs more than n inputs. With columns, rows may be
-// ragged, so a missing {3} is empty, and only a missing {-3} is an error.
+// checkPositions rejects a placeholder that needs more than n inputs or columns. GNU parallel drops such a column,
+// which shifts the command's other arguments.
 func (t Template) checkPositions(n int, columns bool) error {
 	for _, p := range t.parts {
-		switch {
-		case columns && -p.position > n:
-			return fmt.Errorf("%w: %s needs %d columns, but the input has %d", model.ErrInvalid, p.text, -p.position, n)
-		case !columns && max(p.position, -p.position) > n:
+		switch needed := max(p.position, -p.position); {
+		case needed <= n:
+		case columns:
+			return fmt.Errorf("%w: %s needs %d columns, but the input has %d; check that --colsep is its separator",
+				model.ErrInvalid, p.text, needed, n)
+		default:
 			return fmt.Errorf("%w: %s refers to input source %d, but only %d given; "+
 				"add a list after ::: or split inputs with --colsep",
 				model.ErrInvalid, p.text, p.position, n)

@@ -88,7 +88,7 @@ echo ::: a b c d ::::+ n csv
 echo :::: n n :::+ a b
 echo :::: n ::: a :::: - <unended
 -0 echo :::: nul ::: $'x\ny'
---colsep , echo {1}:{2}:{3}:{-1}:{2//}:{} <csv
+--colsep , echo {1}:{-1}:{1//}:{} <csv
 -C '\s+' echo {3} {} ::: ' a  b' ::: $'c\td'
 ./{} {} ::: 'a b'
 A={} x ::: 'a b'
