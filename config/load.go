@@ -172,8 +172,16 @@ func readFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, &Error{Problems: []Problem{{Source: path, Rule: err.Error()}}}
 	}
-	return []byte(src), nil
+	// Text that was copied from a web page has no-break spaces, which HCL refuses.
+	return []byte(quotedOrNoBreakSpace.ReplaceAllStringFunc(src, func(found string) string {
+		if strings.HasPrefix(found, `"`) {
+			return found
+		}
+		return " "
+	})), nil
 }
+
+var quotedOrNoBreakSpace = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|\x{a0}`)
 
 // HCLComment matches a comment that is certainly not inside a string.
 var HCLComment = regexp.MustCompile(`(?m)^[ \t]*(#|//).*|(#|//)[^"\n]*$`)

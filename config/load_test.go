@@ -407,3 +407,13 @@ func TestLoadWorker_SparkHomeFlagHoldsOnePath(t *testing.T) {
 		t.Errorf("got %q and error %v, want %q", got.Spark.Homes, err, want)
 	}
 }
+
+func TestLoad_NoBreakSpacesOutsideStrings(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "hearth.hcl")
+	if err := os.WriteFile(path, []byte("\u00a0data_dir\u00a0=\u00a0\"/a\u00a0b\""), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := readFile(path); string(got) != " data_dir = \"/a\u00a0b\"" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

@@ -96,7 +96,7 @@ var (
 	moreDigits = regexp.MustCompile(`^\d`)
 	dayFollows = regexp.MustCompile(`^([-/._]|\W{1,3}day\W)?\d`)
 	// program matches the file name of a program or a library. A date in it is that of a build.
-	program = regexp.MustCompile(`[\w.+-]+\.(jar|whl|egg|py)\b`)
+	program = regexp.MustCompile(`[\w.+-]+\.(?i:jar|whl|egg|py)\b`)
 )
 
 // recentDates returns the dates in text that are at most age old, and the names of this month and the last, as text

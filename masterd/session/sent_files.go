@@ -37,7 +37,7 @@ func addSentFiles(executor *wire.LaunchSpec, driver *model.JobSpec) {
 // opensJar reports whether an executor's JVM may look for a jar in its working directory as it starts. A false match
 // costs only a download.
 func opensJar(executor *wire.LaunchSpec, name string) bool {
-	if path.Ext(name) != ".jar" {
+	if !strings.EqualFold(path.Ext(name), ".jar") {
 		return false
 	}
 	takesAllJars := func(entry string) bool { return path.Clean(entry) == "*" }

@@ -66,13 +66,18 @@ func read(path string) (string, error) {
 	case info.Mode().Perm()&0o007 != 0:
 		return "", fmt.Errorf("%s: mode %04o allows access by all users; run chmod 600", path, info.Mode().Perm())
 	}
-	return usertext.ReadFile(path, maxFileBytes)
+	return usertext.ReadFile(path, maxFileBytes, usertext.HashComment)
 }
 
 func parse(path, text string) (*Set, error) {
 	set := &Set{keys: map[string]cipher.AEAD{}, jobKeys: map[string]model.Secret{}}
-	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
-		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		line = strings.TrimSpace(line)
+		if line == "" {
+			continue
+		}
+		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != keyBytes {
 			return nil, fmt.Errorf("%s, line %d: must be %d bytes in base64, "+
 				"as `hearth operator secrets keygen` writes", path, i+1, keyBytes)
@@ -91,9 +96,12 @@ func parse(path, text string) (*Set, error) {
 		if err != nil {
 			return nil, err
 		}
-		if i == 0 {
+		if set.Primary == "" {
 			set.Primary = id
 		}
+	}
+	if set.Primary == "" {
+		return nil, fmt.Errorf("%s has no key; write one with `hearth operator secrets keygen`", path)
 	}
 	return set, nil
 }

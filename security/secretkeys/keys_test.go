@@ -56,3 +56,11 @@ func TestLoad_RejectsPublicAndCorruptFiles(t *testing.T) {
 		t.Error("added a key to an unrelated file")
 	}
 }
+
+func TestParse_SkipsCommentsAndEmptyLines(t *testing.T) {
+	const key = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
+	clean, _ := parse("f", key)
+	if got, err := parse("f", "# since May\n\n"+key+"\u00a0# primary\n\n"); err != nil || got.Primary != clean.Primary {
+		t.Errorf("got %v, %v; want the primary key %s", got, err, clean.Primary)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -35,6 +36,7 @@ func ReadBundle(path string, stdin io.Reader) (*bundle.Bundle, error) {
 	}
 	var b bundle.Bundle
 	text, err := usertext.Read(stdin, maxBundleBytes)
+	text = strings.TrimSpace(text) + "\n" // a shell's $(cat FILE) drops the newline
 	if err = cmp.Or(err, statefile.Unmarshal([]byte(text), &b)); err != nil {
 		return nil, fmt.Errorf("%w: %s is not a bundle of this version (%w): "+
 			"copy HOST.bundle from the directory of hearth cluster init",

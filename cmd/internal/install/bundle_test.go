@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -29,6 +30,17 @@ func TestReadBundle_RefusesPlantedFile(t *testing.T) {
 			if _, err := ReadBundle(path, nil); !errors.Is(err, c.want) {
 				t.Errorf("%s of UID %d in a directory with mode %s: got %v, want %v", entry, c.uid, c.dirMode, err, c.want)
 			}
+		}
+	}
+}
+
+func TestReadBundle_IgnoresSurroundingWhiteSpace(t *testing.T) {
+	data, err := os.ReadFile(newCluster(t, masterHost).BundlePath(masterHost))
+	check(err)
+	text := strings.TrimSpace(string(data))
+	for i, saved := range []string{text, "\n " + text + " \u00a0\r\n\n"} {
+		if _, err := ReadBundle("-", strings.NewReader(saved)); err != nil {
+			t.Errorf("form %d: %v", i, err)
 		}
 	}
 }

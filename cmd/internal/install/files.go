@@ -67,6 +67,8 @@ func (f file) backupName() string { return f.name + ".replaced-" + digest(f.repl
 
 // hasKeys reports whether text has every key of current. Both have one key per line.
 func hasKeys(text, current string) bool {
+	comment := regexp.MustCompile(`#.*`)
+	text, current = comment.ReplaceAllString(text, ""), comment.ReplaceAllString(current, "")
 	for key := range strings.FieldsSeq(current) {
 		if !slices.Contains(strings.Fields(text), key) {
 			return false

@@ -110,7 +110,7 @@ func (p Package) hasGenerated(location string) bool {
 		return true
 	}
 	info, err := os.Stat(location)
-	return isCode(location) && err == nil && info.ModTime().After(p.Built)
+	return IsPython(location) && err == nil && info.ModTime().After(p.Built)
 }
 
 // importRoots maps each top-level name in a wheel to the directory of the project that holds it, such as src.
@@ -120,7 +120,7 @@ func (r *Rules) importRoots(p Package, files []*zip.File) map[string]string {
 		return roots
 	}
 	for _, file := range files {
-		if !isCode(file.Name) || roots[topOf(file.Name)] != "" {
+		if !IsPython(file.Name) || roots[topOf(file.Name)] != "" {
 			continue
 		}
 		for _, name := range r.sourcesOf(p, file) {

@@ -17,7 +17,7 @@ import (
 var runner []byte
 
 // Runner returns the script with which spark-submit runs a module or a notebook. Its arguments are "-m MODULE ARG..."
-// or the notebook's path.
+// or the notebook's path. It also runs a script whose extension is not in lower case.
 func Runner() model.File { return model.File{Name: ".hearth-run.py", Mode: 0o600, Data: runner} }
 
 var moduleName = regexp.MustCompile(`^[\pL\d_-]+(\.[\pL\d_-]+)*$`)
@@ -25,7 +25,7 @@ var moduleName = regexp.MustCompile(`^[\pL\d_-]+(\.[\pL\d_-]+)*$`)
 // FindModule reports whether the module of `python -m` belongs to dir or its src. Otherwise it may be a library's.
 // It fails if the module cannot run.
 func FindModule(dir, module string) (found bool, err error) {
-	if !moduleName.MatchString(module) || isCode(module) {
+	if !moduleName.MatchString(module) || IsPython(module) {
 		return false, fmt.Errorf("-m %q: must be the name of a module, such as shop.etl; omit -m for a file", module)
 	}
 	name := strings.ReplaceAll(module, ".", "/")
@@ -68,7 +68,7 @@ func (a *Archive) OwnModules() (modules []string) {
 	names := a.Listing.sentNames()
 	installed := a.installedFiles(names)
 	for _, name := range names {
-		if isCode(name) && !foreignCode.MatchString(name) && !installed[name] {
+		if IsPython(name) && !foreignCode.MatchString(name) && !installed[name] {
 			text, _ := usertext.ReadFileBytes(filepath.Join(a.Rules.dir, name), maxModuleBytes) // Write reports it
 			modules = append(modules, usertext.Lenient(text))
 		}

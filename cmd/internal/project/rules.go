@@ -262,7 +262,7 @@ func (r *Rules) checkLink(location string) Reason {
 	switch {
 	case filepath.IsLocal(name):
 		return r.check(name)
-	case isCode(location) && isCode(target): // a monorepo shares modules in this way
+	case IsPython(location) && IsPython(target): // a monorepo shares modules in this way
 		return ""
 	}
 	return OutsideLink
@@ -281,7 +281,7 @@ func isEnvironmentOrCache(dir string) bool {
 }
 
 func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool {
-	isProgram := isCode(info.Name()) || IsNotebook(info.Name())
+	isProgram := IsPython(info.Name()) || IsNotebook(info.Name())
 	const maxBytesPerLetter = 4 // a line break in UTF-16
 	if isProgram || !info.Mode().IsRegular() || info.Size() > maxBytesPerLetter*maxCredentialBytes {
 		return false
@@ -303,4 +303,5 @@ func holdsCredentials(info fs.FileInfo, open func() (io.ReadCloser, error)) bool
 	return hasCredentialText(text) || hasCredentialText(strings.ReplaceAll(string(data), "\x00", ""))
 }
 
-func isCode(name string) bool { return path.Ext(name) == ".py" }
+// IsPython reports whether name is that of a Python file.
+func IsPython(name string) bool { return strings.EqualFold(path.Ext(name), ".py") }

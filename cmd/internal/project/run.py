@@ -1,4 +1,4 @@
-"""Runs a module or a Jupyter notebook for spark-submit, which takes only scripts."""
+"""Runs a module, a Jupyter notebook or JOB.PY for spark-submit, which takes only scripts that end in .py."""
 import json
 import os
 import re
@@ -105,6 +105,10 @@ if __name__ == "__main__":
         if HAS_CHDIR:
             sys.path.insert(0, PROJECT if os.path.isdir(PROJECT) else os.getcwd())
         runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+    elif sys.argv[1].lower().endswith(".py"):
+        sys.argv[:2] = [os.path.abspath(locate(sys.argv[1]))]
+        sys.path[0] = os.path.dirname(sys.argv[0])
+        runpy.run_path(sys.argv[0], run_name="__main__")
     else:
         require_pinned_versions(sys.argv[1])
         run_notebook(sys.argv[1])

@@ -21,7 +21,7 @@ import (
 const maxNamedFiles = 3
 
 // notData matches the files of a package that its code does not read.
-var notData = regexp.MustCompile(`(^|/)(\.|tests?/)|\.(py[cix]?|pxd|so|c|h|cpp|md|typed|env)$`)
+var notData = regexp.MustCompile(`(?i)(^|/)(\.|tests?/)|\.(py[cix]?|pxd|so|c|h|cpp|md|typed|env)$`)
 
 // packageDir returns the source of a directory at the top of a project's wheel, or "".
 func packageDir(source, top string) string {

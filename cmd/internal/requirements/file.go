@@ -52,7 +52,7 @@ type requirementsFile struct {
 
 // expand returns the lines of the file's text, without includes and local packages.
 func (f requirementsFile) expand(ctx context.Context, text string) (lines []string, err error) {
-	for _, line := range model.RequirementLines(text) {
+	for _, line := range model.RequirementLines(withPlainSpaces(text)) {
 		if err := model.CheckRequirementURLs(line); err != nil { // first, because other errors quote the line
 			return nil, fmt.Errorf("%s: %w", f.location, err)
 		}

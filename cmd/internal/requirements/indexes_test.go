@@ -32,7 +32,12 @@ func testIndexesOfThisMachine(t *testing.T, save func(string) string) {
 		password        = "PIP_EXTRA_INDEX_URL=https://ann:swordfish@p/simple"
 	)
 	for name, tc := range map[string]struct{ file, text, env, requirements, want, says string }{
-		"pip.conf":         {file: pipConf, text: mirror, want: "--index-url https://m", says: "PIP_CONFIG_FILE=/dev/null"},
+		"pip.conf":        {file: pipConf, text: mirror, want: "--index-url https://m", says: "PIP_CONFIG_FILE=/dev/null"},
+		"no-break spaces": {file: pipConf, text: "[global]\nindex-url\u00a0=\u00a0https://m", want: "--index-url https://m", says: "PIP_CONFIG_FILE=/dev/null"},
+		"comment in netrc": {
+			file: ".netrc", text: "# machine p password swordfish\nmachine q login p", env: "PIP_INDEX_URL=https://p",
+			want: "--index-url https://p", says: "unset PIP_INDEX_URL",
+		},
 		"ignored pip.conf": {file: pipConf, text: mirror, env: "PIP_CONFIG_FILE=/dev/null"},
 		"own index":        {file: pipConf, text: mirror, requirements: "--index-url https://o\na"},
 		"no packages":      {file: pipConf, text: mirror, requirements: "# no packages"},

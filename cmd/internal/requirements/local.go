@@ -16,7 +16,7 @@ var (
 	// pathRequirement captures the name with its extras, the path or file URL with its extras, the marker and the
 	// options of a line such as "lib[a] @ file:///src/lib ; os_name == 'posix' --config-settings b=c".
 	pathRequirement = regexp.MustCompile(`^([\w.-]+\s*(?:\[.*?\])?\s*@\s*)?` +
-		`((?:file:|[./]|[\w.-]+/|[\w.+-]+\.(?:whl|zip|tar\.gz)\b)[^;]*?)` +
+		`((?:file:|[./]|[\w.-]+/|[\w.+-]+\.(?i:whl|zip|tar\.gz)\b)[^;]*?)` +
 		`(?:\s*;\s*(.*?))?(\s+-(?:-[a-z]|C).*)?$`)
 	// editableName matches a directory that only -e distinguishes from the name of a package.
 	editableName = regexp.MustCompile(`^\w[\w.-]*(\[.*\])?\s*(;|$)`)

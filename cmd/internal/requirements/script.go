@@ -23,7 +23,7 @@ var (
 // inlineMetadata returns the TOML in a Python script. It returns "" if there is none, or no such file on this machine.
 func inlineMetadata(script string) string {
 	info, err := os.Stat(script)
-	if err != nil || !info.Mode().IsRegular() || filepath.Ext(script) != ".py" {
+	if err != nil || !info.Mode().IsRegular() || !strings.EqualFold(filepath.Ext(script), ".py") {
 		return ""
 	}
 	data, _ := usertext.ReadFileBytes(script, MaxScriptBytes)   // the submission reports the error

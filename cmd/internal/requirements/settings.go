@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"unicode"
 
 	"github.com/hearthd/hearth/internal/usertext"
 )
@@ -200,11 +201,14 @@ func checkNotPlanted(path string) error {
 func (r *Reader) netrcWith(location string) string {
 	parsed, err := url.Parse(location)
 	file := cmp.Or(r.getenv("NETRC"), r.getenv("HOME")+"/.netrc")
-	data, _ := usertext.ReadSettings(file) // it serves only a warning
-	if err != nil || !slices.Contains(strings.Fields(usertext.Lenient(data)), parsed.Hostname()) {
-		return ""
+	data, _ := usertext.ReadSettings(file) // a larger file is no netrc
+	words := strings.Fields(usertext.HashComment.ReplaceAllString(withPlainSpaces(usertext.Lenient(data)), ""))
+	for i := 1; err == nil && i < len(words); i++ {
+		if words[i-1] == "machine" && strings.EqualFold(words[i], parsed.Hostname()) {
+			return file
+		}
 	}
-	return file
+	return ""
 }
 
 // configDirs returns the user's directory for configuration, and then the system's.
@@ -282,7 +286,7 @@ func (r *Reader) pipFiles() []string {
 func parseINI(data []byte) map[string]string {
 	values := map[string]string{}
 	section, key, keyIndent := "", "", 0
-	for line := range strings.Lines(usertext.Lenient(data)) {
+	for line := range strings.Lines(withPlainSpaces(usertext.Lenient(data))) {
 		text := strings.TrimSpace(line)
 		indent, entry := strings.Index(line, text), iniEntry.FindStringSubmatch(text)
 		switch {
@@ -297,6 +301,17 @@ func parseINI(data []byte) map[string]string {
 		}
 	}
 	return values
+}
+
+// withPlainSpaces replaces the no-break spaces in text that was copied from a web page. For pip they are white space,
+// but not for Go's regular expressions.
+func withPlainSpaces(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Zs, r) {
+			return ' '
+		}
+		return r
+	}, text)
 }
 
 func isTrue(value string) bool {

@@ -42,7 +42,7 @@ func (r *Reader) addWheel(ctx context.Context, p localPackage) (*wheel, error) {
 		return r.wheels[i], nil
 	}
 	file, err := p.path, p.checkDigest()
-	if err == nil && filepath.Ext(file) != ".whl" {
+	if err == nil && !strings.EqualFold(filepath.Ext(file), ".whl") {
 		file, err = r.build(ctx, p)
 	}
 	if err != nil {
@@ -53,7 +53,8 @@ func (r *Reader) addWheel(ctx context.Context, p localPackage) (*wheel, error) {
 		return nil, fmt.Errorf("%s is not a wheel: %w", file, err)
 	}
 	defer func() { _ = archive.Close() }()
-	if foreign := foreignCode(file, archive.File); foreign != "" {
+	name := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)) + ".whl" // uv knows no other spelling
+	if foreign := foreignCode(name, archive.File); foreign != "" {
 		if p.marker != "" {
 			r.Warn("not sending %s, because %s is not for Linux", p.path, foreign)
 			return nil, nil
@@ -63,12 +64,12 @@ func (r *Reader) addWheel(ctx context.Context, p localPackage) (*wheel, error) {
 	}
 	w := &wheel{source: p.path, expanded: map[string]bool{}}
 	isData := func(f *zip.File) bool { return strings.Contains(f.Name, ".data/") }
-	w.plain = strings.HasSuffix(file, "-any.whl") && !slices.ContainsFunc(archive.File, isData)
+	w.plain = strings.HasSuffix(name, "-any.whl") && !slices.ContainsFunc(archive.File, isData)
 	w.local, err = client.HashFile(file)
 	if err := errors.Join(err, w.readMetadata(archive)); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.path, err)
 	}
-	w.Wheel = model.Wheel{File: filepath.Base(file), SHA256: w.local.SHA256, Marker: p.marker}
+	w.Wheel = model.Wheel{File: name, SHA256: w.local.SHA256, Marker: p.marker}
 	r.wheels = append(r.wheels, w)
 	return w, nil
 }
@@ -94,7 +95,7 @@ func foreignCode(file string, entries []*zip.File) (name string) {
 		return filepath.Base(file)
 	}
 	for _, entry := range entries {
-		if !slices.Contains([]string{".so", ".dylib", ".pyd"}, path.Ext(entry.Name)) {
+		if !slices.Contains([]string{".so", ".dylib", ".pyd"}, strings.ToLower(path.Ext(entry.Name))) {
 			continue
 		}
 		if isELF(entry) { // the package has a library for each system

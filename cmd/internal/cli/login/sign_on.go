@@ -45,7 +45,7 @@ func isAddress(arg string) bool {
 		return true
 	}
 	_, err := os.Lstat(arg)
-	return err != nil && hostAndPort.MatchString(arg) && !strings.HasSuffix(arg, ".login")
+	return err != nil && hostAndPort.MatchString(arg) && !strings.HasSuffix(strings.ToLower(arg), ".login")
 }
 
 // startSignIn begins a sign-in at address. Without a port, it tries that of a load balancer and then that of a master.

@@ -2,7 +2,6 @@ package spark
 
 import (
 	"context"
-	"path"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/submit"
 	"github.com/hearthd/hearth/cmd/internal/codescan"
+	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/cmd/internal/requirements"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/safetext"
@@ -25,7 +25,7 @@ import (
 func (f *sparkFlags) checkCode(cmd *cobra.Command, s cmdutil.Streams, req sparksubmit.Request, script string) {
 	modules := append(f.Python.OwnModules(), script)
 	for _, file := range expandList(req.Properties["spark.submit.pyFiles"]) {
-		if path.Ext(file) == ".py" {
+		if project.IsPython(file) {
 			text, _ := usertext.ReadFileBytes(file, requirements.MaxScriptBytes) // it may be a URL
 			modules = append(modules, usertext.Lenient(text))
 		}

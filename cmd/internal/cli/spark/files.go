@@ -90,10 +90,14 @@ func (f *sparkFlags) ship(what, location string, ps *submit.Problems) string {
 		ps.Add(fmt.Errorf("%s %q: Spark cannot unpack an archive under that name; name its directory, as in %q",
 			what, path, path+"#data"))
 	}
-	if what == "--py-files" && !slices.Contains([]string{".py", ".zip", ".egg", ".jar"}, filepath.Ext(name)) {
-		name = strings.TrimSuffix(name, filepath.Ext(path)) + filepath.Ext(path) // executors import only from those
+	ext := strings.ToLower(filepath.Ext(name))
+	if what == "--py-files" { // executors import only from these, in lower case
+		if !slices.Contains([]string{".py", ".zip", ".egg", ".jar"}, ext) {
+			name = strings.TrimSuffix(name, filepath.Ext(path)) + filepath.Ext(path)
+		}
+		name = strings.TrimSuffix(name, filepath.Ext(name)) + strings.ToLower(filepath.Ext(name))
 	}
-	isMainJar := what == "application" && filepath.Ext(name) == ".jar"
+	isMainJar := what == "application" && ext == ".jar"
 	if what == "--py-files" || what == "--jars" || isMainJar { // programs use only what is inside them
 		name = misreadBySpark.ReplaceAllString(name, "_")
 	}

@@ -160,7 +160,7 @@ func fixForVariable(name, value string, req sparksubmit.Request) string {
 		return fmt.Sprintf("so a path without a scheme may mean a worker's local disk; "+
 			"add --env %s=%s if the workers have that directory, or else --files '%[2]s/*-site.xml'", name, value)
 	case "PYSPARK_PYTHON":
-		isPython := strings.HasSuffix(req.Resource, ".py")
+		isPython := strings.HasSuffix(strings.ToLower(req.Resource), ".py")
 		chosen := req.Properties[sparkconf.Python] != "" || model.PythonOf(req.Properties) != nil
 		if !isPython || chosen || value == "python" || value == "python3" {
 			return ""

@@ -56,7 +56,14 @@ func (f *sparkFlags) setProgram(
 		ps.Add(checkNotNested(application, f.class))
 		req.Resource = f.ship("application", locate(cmd, application), ps)
 	}
-	if path.Ext(application) == ".py" {
+	if project.IsPython(application) {
+		if path.Ext(application) != ".py" { // spark-submit would take JOB.PY for a jar
+			if urlScheme.MatchString(application) {
+				ps.Add(fmt.Errorf("application %q: Spark runs a URL as Python only if it ends in .py, in lower case; "+
+					"rename the file", model.RedactURL(application)))
+			}
+			f.useRunner(req, path.Base(application), cmp.Or(inChdir, path.Clean(req.Resource)))
+		}
 		text, err := usertext.ReadFileBytes(f.Python.Script, requirements.MaxScriptBytes)
 		if _, tooLarge := errors.AsType[usertext.TooLargeError](err); tooLarge { // otherwise it may be a URL
 			ps.Add(err)
@@ -111,7 +118,7 @@ func (f *sparkFlags) useRunner(req *sparksubmit.Request, defaultName string, arg
 func checkRunnable(application string) error {
 	info, err := os.Stat(application)
 	isFile := err == nil && info.Mode().IsRegular()
-	known := slices.Contains([]string{".py", ".ipynb", ".jar", ".R", ".r"}, path.Ext(application))
+	known := slices.Contains([]string{".py", ".ipynb", ".jar", ".r"}, strings.ToLower(path.Ext(application)))
 	if !isFile || known || launch.IsSQLFile(application) {
 		return nil
 	}

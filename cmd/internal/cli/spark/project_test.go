@@ -20,7 +20,7 @@ import (
 func chdirToProject(t *testing.T) {
 	t.Helper()
 	clitest.ChdirWith(t, map[string]string{
-		"etl.py": `os.getenv("REGION"), os.environ["HOME"]`, "util.py": "", "conf/__init__.py": "", "conf/job.py": "", "in.csv": "",
+		"etl.py": `os.getenv("REGION"), os.environ["HOME"]`, "util.py": "", "conf/LOUD.PY": "", "conf/__init__.py": "", "conf/job.py": "", "in.csv": "",
 		".gitignore": "local*", "conf/local.yml": "", "local_settings.py": "", "client.pem": "", "conf/.env": "URL=x", "query.sql": "select 1",
 		"ok.ipynb":    `{"cells": [{"cell_type": "code", "source": ["1\n", "%pip install a"], "outputs": ["salaries"]}]}`,
 		"empty.ipynb": "{}", "broken.ipynb": "<<<<", "scala.ipynb": `{"metadata": {"kernelspec": {"language": "scala"}}}`,
@@ -34,6 +34,8 @@ func TestSparkSubmit_RunsScriptsModulesAndNotebooks(t *testing.T) {
 		"--project . conf/job.py 1":        "./conf/job.py 1",
 		"--project conf job.py 1":          "./job.py 1",
 		"--project . -m conf.job --name x": "./.hearth-run.py -m conf.job --name x",
+		"conf/LOUD.PY 1":                   "./.hearth-run.py LOUD.PY 1",
+		"--project . conf/LOUD.PY":         "./.hearth-run.py conf/LOUD.PY",
 		"-m library":                       "./.hearth-run.py -m library",
 		"--project . ok.ipynb":             "./.hearth-run.py ok.ipynb",
 	} {

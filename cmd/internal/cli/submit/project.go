@@ -176,7 +176,7 @@ func (f *PythonFlags) openProject(ctx context.Context, env []string) error {
 }
 
 func isProgramFile(name string) bool {
-	return path.Ext(name) == ".py" || project.IsNotebook(name) || launch.IsSQLFile(name)
+	return project.IsPython(name) || project.IsNotebook(name) || launch.IsSQLFile(name)
 }
 
 // packProject writes f.Archive, unless the project is too large, and names what stays behind.

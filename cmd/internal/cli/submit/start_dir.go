@@ -25,7 +25,7 @@ func (f *PythonFlags) CheckStartDir(script string, args []string) error {
 		return nil
 	}
 	var text []byte
-	if filepath.Ext(script) == ".py" {
+	if project.IsPython(script) {
 		text, _ = usertext.ReadFileBytes(script, requirements.MaxScriptBytes) // the submission reports the error
 	}
 	paths := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return filepath.Clean(arg) == script })

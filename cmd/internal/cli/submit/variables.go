@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/codescan"
+	"github.com/hearthd/hearth/cmd/internal/project"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
@@ -124,7 +125,7 @@ func (f *submitFlags) commandCode(argv []string) (python, shell string) {
 	switch {
 	case isShell, strings.HasSuffix(interpreter, "sh"):
 		return "", code
-	case argv[0] == "python", strings.Contains(interpreter, "python"), filepath.Ext(script) == ".py":
+	case argv[0] == "python", strings.Contains(interpreter, "python"), project.IsPython(script):
 		return code, ""
 	}
 	return "", ""
