@@ -23,6 +23,9 @@ final class SqlCheck {
           "(?s)'(?:[^'\\\\]++|\\\\.)*+'|\"(?:[^\"\\\\]++|\\\\.)*+\"|`[^`]*+`"
               + "|(--[^\n]*+|/\\*(?!\\+).*?\\*/)|(;)");
 
+  /** Spark 4.3 drops an indented line too. */
+  private static final Pattern DROPPED_LINE = Pattern.compile("\n[ \t]*--");
+
   private static final Pattern COMMENT_MARK = Pattern.compile("/\\*|\\*/");
 
   /** Matches a template with one of Airflow's own variables, which only Airflow fills in. */
@@ -69,7 +72,7 @@ final class SqlCheck {
       if (parsed.droppedLine > 0) {
         return "has a string whose line "
             + parsed.droppedLine
-            + " starts with --, which spark-sql drops: write \\n for the line break before it";
+            + " starts with --, which spark-sql can drop: write \\n for the line break before it";
       }
       Matcher template = AIRFLOW_TEMPLATE.matcher(statement);
       if (template.find()) {
@@ -156,9 +159,9 @@ final class SqlCheck {
         current = new Statement();
       } else if (m.group(1) == null) {
         current.code.append(m.group());
-        int lineBreak = m.group().indexOf("\n--");
-        if (lineBreak >= 0) {
-          current.droppedLine = text.substring(0, m.start() + lineBreak).split("\n", -1).length + 1;
+        Matcher line = DROPPED_LINE.matcher(m.group());
+        if (line.find()) {
+          current.droppedLine = text.substring(0, m.start() + line.end()).split("\n", -1).length;
         }
       } else {
         char before = m.start() == 0 ? '\n' : text.charAt(m.start() - 1);

@@ -42,8 +42,8 @@ class SqlCheckTest {
   @Test
   void refusesAStringFromWhichALineWouldBeDropped() {
     assertTrue(problem("SELECT 1;\nSELECT 'a\n-- b\nc'").startsWith("has a string whose line 3 "));
-    assertTrue(problem("SELECT \"a\n--\"").startsWith("has a string whose line 2 "));
-    assertNull(problem("SELECT 'a\n -- b', 'c\\n-- d'\n-- it's\n, 'e'"));
+    assertTrue(problem("SELECT \"a\n  --\"").startsWith("has a string whose line 2 "));
+    assertNull(problem("SELECT 'a\nb -- b', 'c\\n-- d'\n-- it's\n, 'e'"));
     assertNull(problem("/* a /* b */ it's */\n-- c\nSELECT 'd'"));
   }
 
