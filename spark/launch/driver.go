@@ -38,7 +38,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if j.stock && !sparkconf.IsStock(submitted) { // the submission could not say so
 		p.Warnings = append(p.Warnings, stockWorkerWarning)
 	}
-	reviseExecutorEnv(props, ParseEnv(o.Spec.Command.Env), j.env)
+	reviseExecutorEnv(props, ParseEnv(o.Spec.Command.Env), j.env, o.Spec.RequiredSecrets())
 	dropJupyter(props, sparkconf.DriverPython)
 	dropJupyter(j.env, driverPythonVar)
 	if o.Spec.Python != nil {
@@ -92,15 +92,17 @@ const stockWorkerWarning = "this worker's " + sparkconf.DefaultsFile + " sets " 
 	"job does without Hearth's relative paths across hosts, event log, executor size and dynamic allocation"
 
 // reviseExecutorEnv handles the submitted variables that props repeat for the executors. It drops those that driverEnv
-// has not kept. It masks the others in the Spark UI and the event log, which more people can read than the submission.
-func reviseExecutorEnv(props map[string]string, submitted, kept Env) {
+// has not kept, and those that a secret replaces, because PySpark would give its UDFs the property instead of the
+// secret. It masks the others in the Spark UI and the event log, which more people can read than the submission.
+func reviseExecutorEnv(props map[string]string, submitted, kept Env, secrets map[string]string) {
 	masked := map[string]string{}
 	for name, value := range submitted {
 		property := sparkconf.ExecutorEnvPrefix + name
 		if forExecutors, ok := props[property]; !ok || forExecutors != value {
 			continue
 		}
-		if _, ok := kept[name]; ok {
+		isReplaced := secrets[name] != "" || secrets[model.SecretFilePrefix+name] != ""
+		if _, ok := kept[name]; ok && !isReplaced {
 			masked[property] = name
 		} else {
 			delete(props, property)

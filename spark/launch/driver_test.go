@@ -314,3 +314,10 @@ func TestDriver_MasksKnownKeysThatSparkDoesNot(t *testing.T) {
 		t.Errorf("%q does not mask the key", pattern)
 	}
 }
+
+func TestDriver_SecretReplacesAVariableAlsoForUDFs(t *testing.T) {
+	o := driverRequest(props{"spark.executorEnv.URL": "staging", "spark.executorEnv.A": "1"}, "URL=staging", "A=1")
+	o.Spec.Secrets = map[string]string{"URL": "prod-url"}
+	_, written := driverOf(t, testInstallation(), o, Node{})
+	diff(t, "properties", []string{written["spark.executorEnv.URL"], written["spark.executorEnv.A"]}, []string{"", "1"})
+}

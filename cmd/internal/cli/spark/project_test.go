@@ -119,9 +119,9 @@ func TestSparkSubmit_ReadsOnlyTheProjectsOwnModules(t *testing.T) {
 
 func TestSparkSubmit_EnvFile(t *testing.T) {
 	clitest.ChdirWith(t, map[string]string{
-		"job.py": `os.getenv("A", "x")`, ".env": "A=1\nDB_PASSWORD=hunter2\nB=1\nC=1\nHEARTH_MASTERS=m", "prod.txt": "A=${A}2",
+		"job.py": `os.getenv("A", "x")`, ".env": "A=1\nDB_PASSWORD=hunter2\nB=1\nC=1\nD=1\nHEARTH_MASTERS=m", "prod.txt": "A=${A}2",
 	})
-	f, req, stderr := parseSpark(t, "A=shell --env-file .env --env-file prod.txt -e B=2 --unset-env C --project . job.py")
+	f, req, stderr := parseSpark(t, "A=shell --env-file .env --env-file prod.txt -e B=2 --unset-env C --secret D=d --project . job.py")
 	want := map[string]string{"A": "12", "DB_PASSWORD": "hunter2", "B": "2", model.EnvEncryptedVariables: "A,DB_PASSWORD"}
 	if !maps.Equal(req.Env, want) || req.Warning() != "" {
 		t.Errorf("got %v and the warning %q, want %v", req.Env, req.Warning(), want)

@@ -18,8 +18,8 @@ import (
 	sparksubmit "github.com/hearthd/hearth/spark/submit"
 )
 
-// Variables returns the job's variables. --env and --unset-env override the files of --env-file, and a later file
-// overrides an earlier one. model.EnvEncryptedVariables names those that come from a file.
+// Variables returns the job's variables. --env, --unset-env and --secret override the files of --env-file, and a later
+// file overrides an earlier one. model.EnvEncryptedVariables names those that come from a file.
 func (f *WorkFlags) Variables(s cmdutil.Streams) (map[string]string, error) {
 	env, err := passEnv(f.Env, s.Env)
 	if err != nil {
@@ -40,11 +40,12 @@ func (f *WorkFlags) Variables(s cmdutil.Streams) (map[string]string, error) {
 		}
 		maps.Copy(fromFiles, variables)
 	}
+	secrets, _ := model.ParseSecrets(f.Secrets...) // the spec reports the error
 	var names, reserved, differing []string
 	for _, name := range slices.Sorted(maps.Keys(fromFiles)) {
 		_, isOverridden := env[name]
 		switch {
-		case isOverridden, slices.Contains(f.unsetEnv, name):
+		case isOverridden, slices.Contains(f.unsetEnv, name), HasSecret(secrets, name):
 		case model.OverriddenEnv(name), name == model.EnvEncryptedVariables:
 			reserved = append(reserved, name)
 		default:
