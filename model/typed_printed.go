@@ -31,7 +31,7 @@ var (
 	namedUTC = regexp.MustCompile(` ?(?:UTC|GMT)([-+])`)
 )
 
-// withNumericDate rewrites "FRI DEC 25 02:00 UTC" as "2026-12-25 02:00 +00:00". text is in upper case, with single spaces.
+// withNumericDate rewrites "FRI DEC 25 02:00 UTC" as "2026-12-25 02:00 +00:00". text has upper case and single spaces.
 // Without a year, the date is the closest to now that falls on the given weekday. The result is text itself if there
 // is no such date.
 func withNumericDate(text string, now time.Time) string {

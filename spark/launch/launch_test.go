@@ -220,7 +220,8 @@ func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := slices.Concat(tempOptions("/t"), executorDefaults(), []string{"-Da=b #c", "-Dd=#1", "--add-opens", "a/b", "-cp"}) // the last value of a property counts
+	// The last value of a property counts.
+	want := slices.Concat(tempOptions("/t"), executorDefaults(), []string{"-Da=b #c", "-Dd=#1", "--add-opens", "a/b", "-cp"})
 	diff(t, "options", p.Argv[2:2+len(want)], want)
 
 	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{"java-opts": "-Da=b c"})

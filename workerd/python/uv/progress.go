@@ -17,8 +17,8 @@ var (
 	buildLine = regexp.MustCompile(`(?m)^ +(Building|Built) ([\w.-]{1,64})(?:==([\w.!+]{1,32})$| @ )`)
 	// progressLine matches what `uv pip install` prints about the steps that succeed.
 	progressLine = regexp.MustCompile(`(?m)^(Using Python |(Resolved|Prepared|Installed|Uninstalled) \d+ package|` +
-		`(Audited|Checked) |Downloading \S+ \(| Download(ed|ing) \S+$| {3}(Building|Updating) | {4}Updated | {6}Built |` +
-		` [-+~] [\w.-]+(==| @ )).*\n`)
+		`(Audited|Checked) |Downloading \S+ \(| Download(ed|ing) \S+$| {3}(Building|Updating) |` +
+		` {4}Updated | {6}Built | [-+~] [\w.-]+(==| @ )).*\n`)
 )
 
 // Building returns "building numpy 1.26.4 from source" for the stderr of a running Command, or "" if uv builds nothing.
