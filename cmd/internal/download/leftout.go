@@ -46,6 +46,16 @@ func ReadLeftOut(ctx context.Context, c Source, process model.ExecutorRef) (Left
 	return nil, nil
 }
 
+// NotSent returns the LeftOut of a job without a project, which was sent none of its datasets.
+func NotSent(files []File) (list LeftOut) {
+	for _, f := range files {
+		if f.Dataset != "" {
+			list = append(list, f.Dataset)
+		}
+	}
+	return slices.Compact(list)
+}
+
 // overlaps reports whether a file or dataset is, contains or lies within a path of the list.
 func (l LeftOut) overlaps(name string) bool {
 	return slices.ContainsFunc(l, func(entry string) bool {

@@ -25,7 +25,7 @@ type Options struct {
 	// to that part.
 	Paths []string
 	Force bool // replace local files and datasets that differ
-	// LeftOut is what ReadLeftOut has returned. Force replaces those paths only if they are among Paths.
+	// LeftOut is from ReadLeftOut or NotSent. Force replaces those paths only if they are among Paths.
 	LeftOut LeftOut
 	// Incomplete means that a list of files has failed. As after any other failure, Save then replaces nothing.
 	Incomplete bool
@@ -165,7 +165,7 @@ func (s *saver) checkLocal(items []*item) error {
 		conflict := differs && !s.Force
 		switch {
 		case differs && s.Force && s.LeftOut.overlaps(it.name) && !slices.Contains(s.Paths, it.name):
-			errs = append(errs, fmt.Errorf("%q was not sent with the project, so the job's version lacks your data; "+
+			errs = append(errs, fmt.Errorf("%q was not sent with the job, so the job's version lacks your data; "+
 				"to replace it anyway, name it after the job, or omit --out to download into a new directory", it.name))
 		case conflict && it.isDataset:
 			errs = append(errs, fmt.Errorf("%q: a different local dataset has this name; omit --out to download "+

@@ -76,7 +76,11 @@ func TestDownload_ReplacesADatasetOnlyOnRequest(t *testing.T) {
 	if got, _ := filepath.Glob(local + "/*/*/*"); len(got) != 1 || e2e.ReadText(t, got[0]) != "old\n" {
 		t.Errorf("without --force: got %q, want only the old part", got)
 	}
-	c.Run(t, "job", "download", "--out", local, "--force", id).WantCode(t, 0).WantStderr(t, "replaced the dataset "+local+"/t\n")
+	c.Run(t, "job", "download", "--out", local, "--force", id).WantCode(t, 1).WantStderr(t, `"t" was not sent with the job`)
+	if got, _ := filepath.Glob(local + "/*/*/*"); len(got) != 1 || e2e.ReadText(t, got[0]) != "old\n" {
+		t.Errorf("with --force, but without its name: got %q, want only the old part", got)
+	}
+	c.Run(t, "job", "download", "--out", local, "--force", id, "t").WantCode(t, 0).WantStderr(t, "replaced the dataset "+local+"/t\n")
 	if got, _ := filepath.Glob(local + "/*/*/*"); len(got) != 1 || e2e.ReadText(t, got[0]) != "new\n" {
 		t.Errorf("with --force: got %q, want only the new part", got)
 	}
@@ -117,7 +121,7 @@ func TestDownload_ReplacesWhatWasLeftOutOnlyByName(t *testing.T) {
 		}
 		return r
 	}
-	download("old\nold\n").WantCode(t, 1).WantStderr(t, `"data/orders.csv" was not sent with the project`)
+	download("old\nold\n").WantCode(t, 1).WantStderr(t, `"data/orders.csv" was not sent with the job`)
 	download("old\nold\n", "data").WantCode(t, 1)
 	download("old\nnew\n", "sent").WantCode(t, 0)
 	download("new\nnew\n", "data/orders.csv").WantCode(t, 0)

@@ -48,7 +48,8 @@ The files go into a new directory, named after the job's ID. With --out, a local
 or Spark dataset that differs is an error. --force replaces it, after the whole transfer
 has succeeded. A dataset is replaced as a whole, which deletes all other local files in
 it. If a PATH names a part of a dataset, such as a partition, only that part is replaced.
-A file or dataset that --project has left out is replaced only if a PATH names it.
+A dataset that was not sent, or a file that --project has left out, is replaced only
+if a PATH names it.
 A dataset whose write has not finished is an error, unless each PATH names one file.
 
 It fetches the files of the latest attempt, from the driver and the executors.
@@ -169,6 +170,9 @@ func (f *downloadFlags) save(
 		options.LeftOut, err = download.ReadLeftOut(ctx, c, files[0].Process)
 		if err != nil {
 			return download.Result{}, fmt.Errorf("find out which files the job's project lacks: %w", err)
+		}
+		if options.LeftOut == nil { // the job has no project
+			options.LeftOut = download.NotSent(files)
 		}
 	}
 	return download.Save(ctx, c, files, options)
