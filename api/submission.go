@@ -22,6 +22,7 @@ type SubmissionView struct {
 	Command         []string          `json:"command"`
 	Env             []string          `json:"env"` // NAME=value
 	Dir             string            `json:"dir"`
+	ReadOnlyDir     bool              `json:"read_only_dir"` // see model.ProcessSpec
 	Files           []SubmittedFile   `json:"files"`
 	Secrets         map[string]string `json:"secrets"` // names of secrets, by target
 	SparkProperties map[string]string `json:"spark_properties"`
@@ -65,7 +66,7 @@ func SubmissionViewOf(s model.JobSpec) SubmissionView {
 		SparkProperties: redactedProperties(s.SparkProperties), PythonLock: s.PythonLock,
 
 		Cores: s.Profile.Cores, MemoryMiB: s.Profile.HeapMiB(), Resources: map[string]int{},
-		EnforceMemory: s.EnforceMemory, Supervise: s.Supervise,
+		EnforceMemory: s.EnforceMemory, Supervise: s.Supervise, ReadOnlyDir: s.ReadOnlyDir,
 
 		Executors: s.Executors, Completions: s.Completions,
 		MinExecutors: s.MinExecutors, CoresMax: s.CoresMax, Prefer: nonNil(s.Prefer),

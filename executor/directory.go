@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/hearthd/hearth/internal/dirid"
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
@@ -41,7 +42,7 @@ func taskDirectory(work string, t *wire.ExecTask) (string, error) {
 		if _, err := os.Stat(t.Dir + "/."); err != nil {
 			return "", fmt.Errorf("working directory %s: %w", t.Dir, errors.Unwrap(err))
 		}
-		return t.Dir, nil
+		return t.Dir, dirid.Check(t.Dir, t.DirInode, 0)
 	}
 	dir := filepath.Join(work, tasksDir, attemptName(t))
 	err := os.Mkdir(dir, 0o700)

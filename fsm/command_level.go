@@ -32,7 +32,7 @@ func minLevel(c *replogv1.Command) uint32 {
 	if raise := c.GetRaiseFeatureLevel(); raise != nil {
 		return max(raise.GetLevel(), 1) - 1 // no level is skipped
 	}
-	if c.GetCheckpoint() != nil || hasSparkChdir(carriedSpec(c)) {
+	if c.GetCheckpoint() != nil || hasSparkChdir(carriedSpec(c)) || hasDirRules(carriedSpec(c)) {
 		return FeatureLevel4
 	}
 	if needsLevel3(c) {
@@ -56,6 +56,12 @@ func needsLevel3(c *replogv1.Command) bool {
 	run := c.GetRunSchedule()
 	hasRunOptions := run.GetOnly() || run.GetPast() || run.GetWaiting() != nil || run.GetBackfill() != nil
 	return grantsRun || hasRunOptions || c.GetSetSchedule().GetAfter() != "" || c.GetRerun().GetOnly()
+}
+
+// hasDirRules reports whether a spec, which may be nil, has a read-only directory or identifies the submitter's.
+func hasDirRules(spec *replogv1.JobSpec) bool {
+	p := spec.GetProcessSpec()
+	return p.GetReadOnlyDir() || p.GetDirInode() != 0 || p.GetDirSeenAt() != 0
 }
 
 // carriedSpec returns the job spec in a command, or nil.

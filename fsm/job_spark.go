@@ -62,6 +62,14 @@ func (t *tx) inheritSparkChdir(spec *model.JobSpec) {
 	}
 }
 
+// inheritReadOnlyDir makes the directories of executors read-only if that of their Spark driver is.
+func (t *tx) inheritReadOnlyDir(spec *model.JobSpec) {
+	if d, ok := t.sparkDriverOf(spec); ok && d.Spec.ReadOnlyDir {
+		spec.Command.Dir, spec.ReadOnlyDir = "", true
+		spec.Require = model.WithCapability(spec.Require, model.CapabilityReadOnlyDir)
+	}
+}
+
 // inSparkIndex reports whether gateways serve the application.
 func inSparkIndex(a *model.Job) bool { return a.Spec.Spark != nil && a.NeedsSession() }
 

@@ -238,3 +238,23 @@ func TestSpark_ExecutorsInheritOnlyTheDirectoryOfLevel4(t *testing.T) {
 		}
 	}
 }
+
+func TestRegisterApp_InheritsAReadOnlyDirectory(t *testing.T) {
+	t.Parallel()
+	w, driver := newWorld(t), driverOf(true)
+	driver.SparkSubmit, driver.ReadOnlyDir = true, true
+	if got := minLevel(submitDriver(driver)); got != FeatureLevel4 {
+		t.Errorf("got level %d, want 4", got)
+	}
+	for level := range uint32(FeatureLevel4) {
+		w.must(raiseLevel(level + 1))
+	}
+	w.must(regWorker("w1", 1, 8))
+	id := w.must(submitDriver(driver)).Job
+	w.launch(id, "w1")
+	spec := sparkSpec()
+	spec.Driver, spec.Attempt = id, 1
+	if got := w.app(w.must(regApp(spec)).Job).Spec; !got.ReadOnlyDir || got.Require[model.CapabilityReadOnlyDir] == "" {
+		t.Errorf("got read-only %t and the labels %v, want a read-only directory and its capability", got.ReadOnlyDir, got.Require)
+	}
+}

@@ -87,6 +87,7 @@ func (t *tx) prepareApp(c *replogv1.Command, a *model.Job) (Result, bool) {
 	}
 	t.requireDriversPython(spec)
 	t.inheritSparkChdir(spec)
+	t.inheritReadOnlyDir(spec)
 	t.inheritSecretProperties(spec)
 	t.inheritOptionalSecrets(spec)
 	if res, ok := t.admitAppSecrets(spec); !ok {

@@ -77,6 +77,9 @@ func (g *generator) spec(kind, name, more string) string {
 		more += g.maybe(12, `python {requirements: "pandas" version: "3.12"}`) + g.maybe(4, `files {name: "in/a" mode: 384 data: "x"}`) +
 			g.maybe(4, `artifacts {name: "a.jar" url: "https://repo.example/a.jar" sha256: %q}`, strings.Repeat("a", 64)) + g.maybe(3, "enforce_memory: true")
 	}
+	if command != "" && releasedLevel >= 4 {
+		more += g.maybe(6, "read_only_dir: true") + g.maybe(2, "dir_inode: 12 dir_seen_at: 1800000000")
+	}
 	more += g.maybe(15, `disconnect: "singleton"`) + g.maybe(10, "max_runtime_ms: %d", pick(g, 30_000, 600_000)) +
 		g.maybe(10, "kill_grace_ms: 30000") + g.maybe(5, `require {name: "zone" value: %q}`, pick(g, "a", "a", "none")) +
 		g.maybe(50, "notify: %q", pick(g, "oncall", "oncall", "pager")) +

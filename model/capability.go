@@ -27,6 +27,8 @@ const (
 	// CapabilitySparkChdir means that the worker can start Spark in the directory of Command.Dir. Every worker of
 	// this version has it, so Capabilities does not list it.
 	CapabilitySparkChdir = CapabilityPrefix + "spark-chdir"
+	// CapabilityReadOnlyDir means that the worker honors ProcessSpec.ReadOnlyDir. Every worker of this version has it.
+	CapabilityReadOnlyDir = CapabilityPrefix + "read-only-dir"
 )
 
 // TimeZoneLabel is the label in which a worker reports the time zone of its host. It is no capability, but operators

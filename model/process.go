@@ -54,6 +54,13 @@ type ProcessSpec struct {
 	// TimeZone is the IANA name of the zone that processes get in TZ, unless the job chooses another. It is that of the
 	// job's driver, of its schedule, or of the cluster at its submission. If it is empty, the worker's zone applies.
 	TimeZone string
+	// ReadOnlyDir makes the new directory of each process read-only, because the job runs again without the files that
+	// it would write there. It excludes Command.Dir, and requires CapabilityReadOnlyDir.
+	ReadOnlyDir bool
+	// DirInode, unless it is zero, is the inode number that the submitter's current directory, which is Command.Dir,
+	// had at the Unix time DirSeenAt. A worker refuses another directory of that path; see package dirid.
+	DirInode  uint64
+	DirSeenAt int64
 }
 
 // RequireCapabilities adds the capabilities that the other fields need to a copy of Require. The leader
@@ -67,6 +74,9 @@ func (s *ProcessSpec) RequireCapabilities() {
 	}
 	if len(s.Secrets) > 0 {
 		s.Require = WithCapability(s.Require, CapabilitySecrets)
+	}
+	if s.ReadOnlyDir {
+		s.Require = WithCapability(s.Require, CapabilityReadOnlyDir)
 	}
 }
 
@@ -101,6 +111,9 @@ func (s ProcessSpec) validate(spark bool) []error {
 	}
 	if !s.Disconnect.Valid() {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
+	}
+	if s.ReadOnlyDir && s.Command.Dir != "" {
+		bad("read_only_dir: applies only to a new directory; remove it or the working directory")
 	}
 	if s.EnforceMemory && spark {
 		bad("enforce_memory: not supported for Spark, whose memory is a heap size; " +

@@ -47,6 +47,7 @@ func (s JobSpec) ValidateRepeatable() error {
 func (s JobSpec) WithProgramOf(other JobSpec) JobSpec {
 	s.Name, s.Named, s.User = other.Name, other.Named, other.User
 	s.Command, s.Files, s.Artifacts = other.Command, other.Files, other.Artifacts
+	s.ReadOnlyDir = other.ReadOnlyDir
 	return s
 }
 
@@ -58,7 +59,7 @@ func (s JobSpec) WithoutRunValues() JobSpec {
 		return JobSpec{OwnSettings: s.OwnSettings}.WithProgramOf(s)
 	}
 	s = s.Clone()
-	s.PythonLock, s.ScheduledTime = "", ""
+	s.PythonLock, s.ScheduledTime, s.DirSeenAt = "", "", 0
 	s.RequireCapabilities()
 	if !s.IsDriver() {
 		return s

@@ -8,6 +8,7 @@ import (
 	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // This file implements the service Schedules of api.proto.
@@ -68,7 +69,8 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, resp)
 }
 
-// scheduledJobOf converts the job of a schedule like one that is submitted directly.
+// scheduledJobOf converts the job of a schedule like one that is submitted directly, except that its new directory
+// is read-only by default.
 func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.JobSpec, warning string, _ error) {
 	job := in.GetJob()
 	switch {
@@ -80,6 +82,9 @@ func (h *Handler) scheduledJobOf(in *apiv1.SetScheduleRequest) (_ model.JobSpec,
 		return model.JobSpec{}, "", invalid("request_id: applies to the whole request; move it next to cron")
 	case jobspec.GivenName(job) == "":
 		return model.JobSpec{}, "", invalid("name: a schedule is identified by the name of its job; set name in job")
+	}
+	if job.Scratch == nil && job.GetSpark().GetConf()[sparkconf.Scratch] == "" {
+		job.Scratch = new(false)
 	}
 	return h.submittedJob(job)
 }

@@ -227,8 +227,8 @@ func TestSetSchedule_BothKinds(t *testing.T) {
 		wants(t, w.Header().Get("Hearth-Warning"), "DB_PASSWORD")
 		wants(t, strings.Join(w.Header().Values("Hearth-Warning"), "\n"), "hearth kill "+string(someApp))
 		job := k.schedule.Submission
-		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind, job.Name, job.Notify, k.requestID != ""}
-		if diff := cmp.Diff([]any{"0 2 * * *", "Asia/Tokyo", kind, "n", "data", true}, got); diff != "" {
+		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind, job.Name, job.Notify, k.requestID != "", job.ReadOnlyDir}
+		if diff := cmp.Diff([]any{"0 2 * * *", "Asia/Tokyo", kind, "n", "data", true, true}, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", field, diff)
 		}
 	}

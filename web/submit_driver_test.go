@@ -35,7 +35,7 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 			Command:      model.Command{Argv: []string{"python3", "a.py"}, Env: []string{"A=1"}},
 			Files:        []model.File{{Name: "a.py", Mode: 0o644, Data: []byte("pass")}},
 			Require:      map[string]string{"a": "b"},
-			MaxRuntimeMs: 60_000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+			MaxRuntimeMs: 60_000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton, ReadOnlyDir: true,
 		},
 	}
 	got, _ := postDriver(t, fields+`"command": ["python3", "a.py"]`)

@@ -41,7 +41,7 @@ func sparkSpecOf(
 			addrs = append(addrs, m.SparkAddr)
 		}
 	}
-	spec, err := req.WithEnvForExecutors().WithDefaults(defaults).Spec(addrs)
+	spec, err := req.WithEnvForExecutors().WithDefaults(defaults).JobSpec(addrs)
 	if err != nil {
 		return spec, "", err
 	}
@@ -80,6 +80,9 @@ func sparkProperties(in *apiv1.SubmitRequest) map[string]string {
 	for _, name := range slices.Sorted(maps.Keys(in.GetRequire())) {
 		labels := props[submit.RequireProperty] + "," + name + "=" + in.GetRequire()[name]
 		props[submit.RequireProperty] = strings.TrimPrefix(labels, ",")
+	}
+	if in.Scratch != nil {
+		props[sparkconf.Scratch] = strconv.FormatBool(in.GetScratch())
 	}
 	if in.GetSupervise() {
 		props["spark.driver.supervise"] = "true"

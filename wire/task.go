@@ -30,6 +30,8 @@ type ExecTask struct {
 	Files     []model.File
 	// Return names files, relative to the working directory, to send back when the process exits.
 	Return []string
+	// DirInode, unless it is zero, is the inode number of the user's current directory, which is Dir.
+	DirInode uint64
 }
 
 // TaskErrorCode says why a task could not be started, if the driver acts on it.

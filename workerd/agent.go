@@ -70,6 +70,7 @@ type agent struct {
 	// runDiskCheck repairs and checks the work and data directories.
 	runDiskCheck func(diskCheck) error
 	diskFaulty   atomic.Bool       // health.disk is set; for other goroutines
+	userDirs     sync.Map          // a *hang.Guard for each working directory whose check is in flight or has hung
 	dirGuard     *hang.Guard       // times out uses of dir, so that a hung volume blocks neither agent nor session
 	helloOffer   model.Offer       // the offer in the last Hello
 	capabilities map[string]string // the part of offer.Labels that offerCapabilities sets

@@ -25,6 +25,7 @@ func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
 	labels := map[string]string{
 		model.CapabilityEncryptedValues: model.CapabilityValue,
 		model.CapabilitySparkChdir:      model.CapabilityValue,
+		model.CapabilityReadOnlyDir:     model.CapabilityValue,
 	}
 	if info.MemoryLimits {
 		labels[model.CapabilityMemoryLimit] = model.CapabilityValue

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hearthd/hearth/internal/dirid"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
@@ -46,6 +47,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).checkFreeSpace},
 		{run: (*launching).purgeOwner},
 		{run: (*launching).resolveAccount},
+		{run: (*launching).checkWorkingDir},
 		{run: (*launching).probeDriver},
 		{run: (*launching).fetchSecrets},
 		{run: (*launching).decryptValues},
@@ -64,7 +66,9 @@ func launchSteps() []launchStep {
 		{run: (*launching).recordBlocks, cleanUp: launcher.RemoveBlocks},
 		{run: (*launching).placeArtifacts, cleanUp: launcher.RemoveArtifacts},
 		{run: (*launching).placeSecrets, cleanUp: launcher.RemoveSecrets},
+		{run: (*launching).createCopy},
 		{run: (*launching).extractProject},
+		{run: (*launching).sealCopy},
 		{run: (*launching).recordInputs},
 		{run: (*launching).assignToUser}, // no later step may write to the directory
 		{run: (*launching).archiveOutput},
@@ -196,6 +200,33 @@ func (l *launching) resolveAccount(ctx context.Context) (err error) {
 	l.user, err = l.launcher.Account(ctx, l.request)
 	if errors.Is(err, account.ErrRefused) {
 		return reconcile.OwnerRefusedError{Err: err}
+	}
+	return err
+}
+
+// userDirTimeout is long enough for autofs to mount a home directory.
+const userDirTimeout = 10 * time.Second
+
+// checkWorkingDir refuses a working directory that exists, but is not the one that the user means. A hung mount
+// shows nothing, and is left to the start of the process, which can be killed.
+func (l *launching) checkWorkingDir(context.Context) error {
+	spec := &l.request.Spec
+	if spec.Command.Dir == "" {
+		return nil
+	}
+	guard, _ := l.userDirs.LoadOrStore(spec.Command.Dir, hang.NewGuard(userDirTimeout))
+	err, returned := hang.Call(guard.(*hang.Guard), func() (wrong error) {
+		if err := dirid.CheckMounted(spec.Command.Dir); err != nil || spec.DirInode == 0 {
+			return err
+		}
+		_ = l.user.Do(func() { wrong = dirid.Check(spec.Command.Dir, spec.DirInode, spec.DirSeenAt) })
+		if wrong != nil {
+			return fmt.Errorf("%w (send yours with --project ., or add --chdir . to run in the worker's)", wrong)
+		}
+		return nil
+	})
+	if returned {
+		l.userDirs.Delete(spec.Command.Dir)
 	}
 	return err
 }
@@ -396,6 +427,14 @@ func (l *launching) prepareDirectory(context.Context) (err error) {
 func (l *launching) recordBlocks(context.Context) error { return l.launcher.RecordBlocks(l.request) }
 
 func (l *launching) placeArtifacts(context.Context) error { return l.stager.PlaceArtifacts(l.request) }
+
+func (l *launching) createCopy(context.Context) error {
+	return launcher.CreateCopy(l.request, &l.start)
+}
+
+func (l *launching) sealCopy(context.Context) error {
+	return launcher.SealCopy(l.request, l.runner.Info(), &l.start)
+}
 
 func (l *launching) extractProject(ctx context.Context) error {
 	return launcher.ExtractProject(ctx, l.request, &l.start)

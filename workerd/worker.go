@@ -403,6 +403,7 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 	labels := w.labels(p, p.spark.Installed)
 	others := []string{
 		model.TimeZoneLabel, sparkconf.KeytabCapability, model.CapabilityEncryptedValues, model.CapabilitySparkChdir,
+		model.CapabilityReadOnlyDir,
 	}
 	reserved := len(model.Capabilities()) + len(others)
 	if most := model.MaxLabels - reserved; len(labels) > most {

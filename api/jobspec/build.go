@@ -143,6 +143,15 @@ func (b *builder) process() model.ProcessSpec {
 		Replace:       in.GetReplace(),
 		Notify:        in.GetNotify(),
 	}
+	switch {
+	case in.GetChdir() == "":
+		p.ReadOnlyDir = in.GetSupervise()
+		if in.Scratch != nil {
+			p.ReadOnlyDir = !in.GetScratch()
+		}
+	case in.GetScratch():
+		b.reject("chdir", " and %s are mutually exclusive", b.name("scratch"))
+	}
 	for _, name := range slices.Sorted(maps.Keys(in.GetEnv())) {
 		switch {
 		case strings.Contains(name, "="):

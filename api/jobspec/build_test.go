@@ -25,3 +25,18 @@ func TestBuild_NamesTheFieldAndTheRule(t *testing.T) {
 		}
 	}
 }
+
+func TestBuild_SupervisedJobIsReadOnlyWithoutScratch(t *testing.T) {
+	for in, want := range map[*Request]bool{
+		{}:                                    false,
+		{Scratch: new(false)}:                 true,
+		{Supervise: true}:                     true,
+		{Supervise: true, Scratch: new(true)}: false,
+		{Supervise: true, Chdir: "/shared"}:   false,
+	} {
+		in.Command, in.DeployMode = []string{"run"}, "cluster"
+		if spec, err := Build(in, AsField); err != nil || spec.ReadOnlyDir != want {
+			t.Errorf("%v: got read-only %t and %v, want %t", in, spec.ReadOnlyDir, err, want)
+		}
+	}
+}

@@ -1387,6 +1387,9 @@ func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.Proces
 	replogv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
 	replogv1ProcessSpec.TimeZone = source.TimeZone
 	replogv1ProcessSpec.OptionalSecrets = source.OptionalSecrets
+	replogv1ProcessSpec.ReadOnlyDir = source.ReadOnlyDir
+	replogv1ProcessSpec.DirInode = source.DirInode
+	replogv1ProcessSpec.DirSeenAt = source.DirSeenAt
 	return &replogv1ProcessSpec
 }
 
@@ -1992,6 +1995,9 @@ func pReplogv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proces
 		modelProcessSpec.Notify = (*source).Notify
 		modelProcessSpec.ScheduledTime = (*source).ScheduledTime
 		modelProcessSpec.TimeZone = (*source).TimeZone
+		modelProcessSpec.ReadOnlyDir = (*source).ReadOnlyDir
+		modelProcessSpec.DirInode = (*source).DirInode
+		modelProcessSpec.DirSeenAt = (*source).DirSeenAt
 	}
 	return modelProcessSpec
 }

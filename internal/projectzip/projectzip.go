@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -18,7 +17,7 @@ import (
 const (
 	// Name is the artifact that a worker extracts into the directory of a process.
 	Name = ".hearth-project.zip"
-	// SparkAlias is the directory into which Spark extracts the archive on an executor. ExtractReadOnly uses it too.
+	// SparkAlias is the directory into which Spark extracts the archive on an executor. A read-only copy is there too.
 	SparkAlias = ".hearth-project"
 	// SupportDir holds what Hearth adds to the user's files. Python finds the project if this is in PYTHONPATH.
 	SupportDir = ".hearth"
@@ -45,29 +44,10 @@ var reserved = regexp.MustCompile(
 // Reserved reports whether a worker uses this path in the directory of a process.
 func Reserved(name string) bool { return reserved.MatchString(name) }
 
-// Extract unpacks the file Name in dir, to which no other process may have access yet. A file that already exists is
-// kept. The archive is not trusted: it can create only regular files and directories, within the limits above.
-func Extract(ctx context.Context, dir string) error { return extractTo(ctx, dir, dir) }
-
-// ExtractReadOnly is like Extract, but puts the files into the new directory SparkAlias in dir, and leaves nothing
-// there writable.
-func ExtractReadOnly(ctx context.Context, dir string) error {
-	target := filepath.Join(dir, SparkAlias)
-	if err := os.Mkdir(target, 0o700); err != nil {
-		return err
-	}
-	if err := extractTo(ctx, dir, target); err != nil {
-		return err
-	}
-	return filepath.Walk(target, func(path string, info fs.FileInfo, err error) error {
-		if err != nil {
-			return err
-		}
-		return os.Chmod(path, info.Mode()&^0o222)
-	})
-}
-
-func extractTo(ctx context.Context, dir, target string) error {
+// Extract unpacks the file Name in dir into the directory target, to which no other process may have access yet. A file
+// that already exists is kept. The archive is not trusted: it can create only regular files and directories, within
+// the limits above.
+func Extract(ctx context.Context, dir, target string) error {
 	root, err := os.OpenRoot(target)
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func extract(t *testing.T, entries ...*zip.FileHeader) (dir string, err error) {
 			t.Fatal(err)
 		}
 	}
-	return dir, Extract(t.Context(), dir)
+	return dir, Extract(t.Context(), dir, dir)
 }
 
 func TestExtract_CreatesOnlyPrivateFilesAndDirectories(t *testing.T) {
@@ -47,22 +47,6 @@ func TestExtract_CreatesOnlyPrivateFilesAndDirectories(t *testing.T) {
 	}
 	if text, _ := os.ReadFile(filepath.Join(dir, "kept")); string(text) != "own" {
 		t.Errorf("an existing file became %q", text)
-	}
-}
-
-func TestExtractReadOnly_LeavesNothingWritable(t *testing.T) {
-	script := &zip.FileHeader{Name: "a/run"}
-	script.SetMode(0o777)
-	dir, err := extract(t, &zip.FileHeader{Name: "a/"}, script)
-	if err := errors.Join(err, ExtractReadOnly(t.Context(), dir)); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]fs.FileMode{".": fs.ModeDir | 0o500, "a": fs.ModeDir | 0o500, "a/run": 0o500} {
-		path := filepath.Join(dir, SparkAlias, name)
-		if info, err := os.Lstat(path); err != nil || info.Mode() != want {
-			t.Errorf("%s: got %v, %v, want the mode %v", name, info, err, want)
-		}
-		os.Chmod(path, 0o700) // for the cleanup
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // ClusterService serves job, worker and operator requests.
@@ -98,6 +99,9 @@ func (s *ClusterService) prepareSpec(
 		spec.Spark = spec.Spark.Clone()
 		spec.Spark.PeerHost = call.From
 	}
+	if err := fitDirToLevel(s.Leader, s.View, spec); err != nil {
+		return "", err
+	}
 	spec.RequireCapabilities()
 	if err := defaultRetries(s.Leader, s.View, spec); err != nil {
 		return "", err
@@ -110,6 +114,26 @@ func (s *ClusterService) prepareSpec(
 		return "", err
 	}
 	return sizing, checkUploads(ctx, s.Uploads, spec.AllArtifacts())
+}
+
+// fitDirToLevel gives a new submission the directory that it had before feature level 4, until the cluster is at that
+// level. Clients set these fields by default, so a refusal would stop ordinary jobs during a rolling upgrade.
+func fitDirToLevel(leader Leader, view func() *fsm.View, spec *model.JobSpec) error {
+	caughtUp := leader.Leading()
+	hasDirRules := spec.ReadOnlyDir || spec.DirInode != 0 || spec.SparkProperties[sparkconf.Scratch] != ""
+	if !hasDirRules || view().FeatureLevel() >= fsm.FeatureLevel4 {
+		return nil
+	}
+	if !caughtUp { // a new leader may not have applied the entry that raises the level yet
+		return leader.NotLeader()
+	}
+	spec.ReadOnlyDir, spec.DirInode, spec.DirSeenAt = false, 0, 0
+	if spec.OwnSettings != nil { // an older leader derives each run from these, and refuses the property
+		spec.OwnSettings = new(*spec.OwnSettings)
+		spec.OwnSettings.Properties = maps.Clone(spec.OwnSettings.Properties)
+		delete(spec.OwnSettings.Properties, sparkconf.Scratch)
+	}
+	return nil
 }
 
 // defaultRetries sets AtMostOnce in a new submission as far as the feature level allows. Reruns and the runs of a

@@ -43,3 +43,18 @@ func TestDefaultRetries_NewLeaderDoesNotTrustLevel1(t *testing.T) {
 		t.Errorf("afterwards: got AtMostOnce %t and %v, want neither", spec.AtMostOnce, err)
 	}
 }
+
+func TestFitDirToLevel_KeepsTheOldDirectoryBelowLevel4(t *testing.T) {
+	t.Parallel()
+	state := teststate.New(t)
+	for level := uint32(fsm.FeatureLevel2); level <= fsm.FeatureLevel4; level++ {
+		state.Commit(command.RaiseFeatureLevel(level))
+		spec := model.JobSpec{ProcessSpec: model.ProcessSpec{ReadOnlyDir: true, DirInode: 7, DirSeenAt: 1}}
+		spec.OwnSettings = &model.OwnSettings{Properties: map[string]string{"spark.hearth.scratch": "true"}}
+		err := fitDirToLevel(electedLeader{caughtUp: true}, state.View, &spec)
+		want := level == fsm.FeatureLevel4
+		if err != nil || spec.ReadOnlyDir != want || (spec.DirInode != 0) != want || (len(spec.OwnSettings.Properties) > 0) != want {
+			t.Errorf("at level %d: got %+v and %v, want the fields kept: %t", level, spec.ProcessSpec, err, want)
+		}
+	}
+}

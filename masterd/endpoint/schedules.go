@@ -118,6 +118,9 @@ func (s *ScheduleService) checkSubmission(
 	ctx context.Context, call rpc.CallInfo, key model.JobKey, spec model.JobSpec,
 ) (model.JobSpec, error) {
 	spec.User, spec.PythonLock, spec.ScheduledTime = userOf(call, spec.User), "", ""
+	if err := fitDirToLevel(s.Views.Leader, s.Views.View, &spec); err != nil {
+		return model.JobSpec{}, err
+	}
 	if err := defaultRetries(s.Views.Leader, s.Views.View, &spec); err != nil {
 		return model.JobSpec{}, err
 	}

@@ -14,22 +14,29 @@ import (
 // addSentFiles gives Spark executors those of their cluster-mode driver's files that a JVM needs before it can ask
 // the driver for them, as YARN does. These are the entries of --files, and the jars that the executors' options name.
 func addSentFiles(executor *wire.LaunchSpec, driver *model.JobSpec) {
-	if sparkconf.HasStockVar(executor.Command.Env) {
+	if sparkconf.HasStockVar(executor.Command.Env) && !executor.ReadOnlyDir {
 		return
 	}
 	sent := sparkconf.SentFiles(&driver.ProcessSpec)
+	extractsProject := executor.Command.Dir != "" || executor.ReadOnlyDir // Spark's copy would be writable
 	isNotNeeded := func(name string) bool {
-		extractsProject := name == projectzip.Name && executor.Command.Dir != "" // Spark's copy would be writable
-		return !slices.Contains(sent, name) && !opensJar(executor, name) && !extractsProject
+		isProject := name == projectzip.Name && extractsProject
+		return !slices.Contains(sent, name) && !opensJar(executor, name) && !isProject
 	}
 	executor.Files = slices.DeleteFunc(slices.Clone(driver.Files), func(f model.File) bool {
-		// The JVM may need a project's keytab. One in a directory would hide that directory of the project from UDFs.
-		isTopKeytab := f.IsKeytab() && path.Dir(f.Name) == "."
-		return isNotNeeded(f.Name) && !isTopKeytab
+		// The JVM may need a project's keytab. One in a directory would hide that directory of Spark's copy from UDFs.
+		takesKeytab := extractsProject || path.Dir(f.Name) == "."
+		isNeededKeytab := f.IsKeytab() && takesKeytab
+		return isNotNeeded(f.Name) && !isNeededKeytab
 	})
 	executor.Artifacts = slices.DeleteFunc(slices.Clone(driver.Artifacts),
 		func(a model.Artifact) bool { return isNotNeeded(a.Name) })
-	if len(sent) > 0 {
+	if executor.ReadOnlyDir { // the worker links what Spark downloads into that directory
+		executor.SparkProperties = map[string]string{}
+		for _, list := range sparkconf.FetchedLists() {
+			executor.SparkProperties[list] = driver.SparkProperties[list]
+		}
+	} else if len(sent) > 0 {
 		executor.SparkProperties = map[string]string{sparkconf.Files: driver.SparkProperties[sparkconf.Files]}
 	}
 }

@@ -53,3 +53,12 @@ def test_the_job_gets_the_directory(airflow, script, tmp_path):
     job = airflow.HearthSparkOperator(application=script, chdir=tmp_path)._submit(retry(run_id="chdir"))
     assert job._cluster.call("job show", "--submission", job.id)["dir"] == str(tmp_path)
     job.kill()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "read_only"), [({}, True), ({"scratch": True}, False), ({"flags": ["--scratch"]}, False)]
+)
+def test_the_directory_is_read_only_without_scratch(airflow, script, arguments, read_only):
+    job = airflow.HearthSparkOperator(application=script, **arguments)._submit(retry(run_id="scratch"))
+    assert job._cluster.call("job show", "--submission", job.id)["read_only_dir"] == read_only
+    job.kill()

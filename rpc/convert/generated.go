@@ -555,6 +555,7 @@ func ExecTaskFromProto(source *v1.ExecTask) wire.ExecTask {
 				wireExecTask.Return[l] = decodeBytes((*source).Return[l])
 			}
 		}
+		wireExecTask.DirInode = (*source).DirInode
 	}
 	return wireExecTask
 }
@@ -589,6 +590,7 @@ func ExecTaskToProto(source wire.ExecTask) *v1.ExecTask {
 			clusterv1ExecTask.Return[l] = encodeBytes(source.Return[l])
 		}
 	}
+	clusterv1ExecTask.DirInode = source.DirInode
 	return &clusterv1ExecTask
 }
 
@@ -3445,6 +3447,9 @@ func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.Proce
 	clusterv1ProcessSpec.RetryDelayMs = source.RetryDelayMs
 	clusterv1ProcessSpec.TimeZone = source.TimeZone
 	clusterv1ProcessSpec.OptionalSecrets = source.OptionalSecrets
+	clusterv1ProcessSpec.ReadOnlyDir = source.ReadOnlyDir
+	clusterv1ProcessSpec.DirInode = source.DirInode
+	clusterv1ProcessSpec.DirSeenAt = source.DirSeenAt
 	return &clusterv1ProcessSpec
 }
 
@@ -4167,6 +4172,9 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 		modelProcessSpec.Notify = (*source).Notify
 		modelProcessSpec.ScheduledTime = (*source).ScheduledTime
 		modelProcessSpec.TimeZone = (*source).TimeZone
+		modelProcessSpec.ReadOnlyDir = (*source).ReadOnlyDir
+		modelProcessSpec.DirInode = (*source).DirInode
+		modelProcessSpec.DirSeenAt = (*source).DirSeenAt
 	}
 	return modelProcessSpec
 }

@@ -35,13 +35,13 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 // A rename on one side would otherwise fail only with real Spark.
 func TestNames_AreTheSameInGo(t *testing.T) {
 	onlyInJava := []string{
-		".hearth-downloads", ".hearth-marker-", "hearth-allocation", "hearth-progress", "hearth-warm-up",
-		"hearth-tokens", "hearth-stages", ".hearth-python-line", "HEARTH_DIR_READ_ONLY",
+		".hearth-marker-", "hearth-allocation", "hearth-progress", "hearth-warm-up",
+		"hearth-tokens", "hearth-stages", ".hearth-python-line",
 	}
 	var goSource strings.Builder
 	for _, pattern := range []string{
 		"spark/*/*.go", "model/*.go", "config/*.go", "web/*.go", "executor/*.go", "workerd/proclog/*.go", "workerd/leftfiles/*.go",
-		"internal/projectzip/*.go", "cmd/internal/project/*.py", "python/src/hearth_spark/_session.py",
+		"workerd/launcher/*.go", "internal/projectzip/*.go", "cmd/internal/project/*.py", "python/src/hearth_spark/_session.py",
 	} {
 		goSource.WriteString(readAll(t, "../../"+pattern))
 	}

@@ -7,7 +7,8 @@ import (
 )
 
 // This file has what changes with --chdir. The process then starts in the user's directory, where Hearth must put
-// nothing, so it needs the absolute paths of all that is in Paths.Dir.
+// nothing, so it needs the absolute paths of all that is in Paths.Dir. A process with a read-only directory is
+// started in the same way, with that directory in place of the user's.
 
 // Only a process with --chdir has these variables. Directories.java and python/chdir.py read them.
 const (
@@ -18,6 +19,9 @@ const (
 // WorkingDirFile is in the own directory of a driver with --chdir. It has the path of the working directory without
 // any links, as Spark's errors show it.
 const WorkingDirFile = ".hearth-working-dir"
+
+// DownloadsDir is in the own directory of such an executor. ChdirExecutor.java makes Spark download into it.
+const DownloadsDir = ".hearth-downloads"
 
 // own returns the path by which the process opens a file in Dir.
 func (p Paths) own(name string) string {

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
@@ -66,7 +68,9 @@ type Paths struct {
 	// Open opens a file or directory with the permissions of the process.
 	Open func(path string) (*os.File, error)
 
-	chdir string // the directory of --chdir, or ""; Process sets it
+	// Process sets these.
+	chdir    string // the directory of --chdir, the read-only one, or ""
+	readOnly bool
 }
 
 // Process describes an executor or a driver.
@@ -97,7 +101,10 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	if o.Spec.Kind == model.KindDriver {
 		build, logVar = in.driver, "SPARK_DRIVER_LOG_URL_"
 	}
-	paths.chdir = o.Spec.Command.Dir
+	paths.chdir, paths.readOnly = o.Spec.Command.Dir, o.Spec.ReadOnlyDir
+	if paths.readOnly {
+		paths.chdir = filepath.Join(paths.Dir, projectzip.SparkAlias)
+	}
 	p, err := build(o, node, paths)
 	if err != nil {
 		return Process{}, err
@@ -138,7 +145,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	j := jvmSpec{
 		classPath: spec.ClassPath, libraryPath: spec.LibraryPath, env: ParseEnv(o.Spec.Command.Env),
 		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, fullHeapMiB: o.FullHeapMiB,
-		stock: sparkconf.HasStockVar(o.Spec.Command.Env),
+		stock: sparkconf.HasStockVar(o.Spec.Command.Env), needsJar: paths.readOnly,
 	}
 	if !j.stock {
 		j.defaults = executorDefaults()

@@ -50,7 +50,7 @@ func (j *jvmSpec) findSentFiles(spec *wire.LaunchSpec) {
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
 // the library path and heapBytesVar to j.env.
 func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
-	if j.stock && paths.chdir != "" { // through the worker's defaults, or the program's own settings
+	if j.stock && paths.chdir != "" && !paths.readOnly { // through the worker's defaults, or the program's own settings
 		return nil, sparkconf.ErrStockChdir
 	}
 	j.classPath = paths.withOwnEntries(j.classPath)
@@ -75,12 +75,15 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if !j.stock {
 		j.defaults = slices.Concat(j.defaults, spawnOptions(java, paths))
 	}
+	if paths.readOnly { // Derby would put its log and an embedded metastore into the working directory
+		j.defaults = append(slices.Clip(j.defaults), "-Dderby.system.home="+paths.TempDir)
+	}
 	agent := j.agentOptions(paths)
 	argv := slices.Concat([]string{java}, agent, tempOptions(paths.TempDir), j.defaults, siteOptions)
 	if j.stock {
 		classPath := in.classPath(j.classPath, env)
 		if j.needsJar && agent == nil { // the JVM appends an agent's jar by itself
-			classPath += ":" + jvm.AgentJarName
+			classPath += ":" + paths.own(jvm.AgentJarName)
 		}
 		return slices.Concat(argv, []string{"-cp", classPath}, j.fixedHeapOptions(), j.options), nil
 	}

@@ -1,6 +1,9 @@
 package sparkconf
 
 import (
+	"net/url"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -9,6 +12,28 @@ import (
 
 // Files is the property of --files.
 const Files = "spark.files"
+
+// Archives is the property of --archives.
+const Archives = "spark.archives"
+
+// FetchedLists returns the properties whose entries Spark normally puts into an executor's working directory.
+func FetchedLists() []string { return []string{Files, Archives, "spark.jars", "spark.submit.pyFiles"} }
+
+// FetchedNames returns the base names of the entries of such a list, and the aliases that follow a "#".
+func FetchedNames(list string) (names []string) {
+	for entry := range strings.SplitSeq(list, ",") {
+		location, alias, _ := strings.Cut(strings.TrimSpace(entry), "#")
+		if u, err := url.Parse(location); err == nil && u.Scheme != "" {
+			location = u.Path
+		}
+		for _, name := range []string{path.Base(location), alias} {
+			if filepath.IsLocal(name) && path.Clean(name) != "." {
+				names = append(names, path.Clean(name))
+			}
+		}
+	}
+	return names
+}
 
 // SentEntry returns the entry of Files for a file that comes with the submission. SentFiles.java undoes the escapes.
 func SentEntry(name string) string {

@@ -111,7 +111,9 @@ func withCurrentDefaults(old model.JobSpec, defaults map[string]string) (model.J
 	if fresh.Python.Equal(old.Python) {
 		fresh.PythonLock = old.PythonLock
 	}
-	return fresh.WithProgramOf(old), err
+	fresh = fresh.WithProgramOf(old)
+	fresh.RequireCapabilities()
+	return fresh, err
 }
 
 // ManagedProperty reports whether a property says how one driver is started or reached.
@@ -131,7 +133,7 @@ func CheckDefaults(changes map[string]string) error {
 	for _, name := range keysWhere(changes, isSet) {
 		value := changes[name]
 		switch {
-		case ManagedProperty(name), name == "spark.app.name", name == sparkconf.Chdir:
+		case ManagedProperty(name), name == "spark.app.name", name == sparkconf.Chdir, name == sparkconf.Scratch:
 			return fmt.Errorf("%w: %s cannot have a default, because it describes one driver; remove it",
 				model.ErrInvalid, name)
 		case sparkconf.IsTokenSetting(name):

@@ -98,7 +98,7 @@ func (s Service) Submit(
 	}
 	r, otherSpark := r.Translate().WithDefaults(s.Defaults()).SelectSpark(workers)
 	err = s.call(ctx, token, model.PrintableName(r.User), func(ctx context.Context, c Cluster) error {
-		spec, err := r.Spec(s.Masters())
+		spec, err := r.JobSpec(s.Masters())
 		if err != nil {
 			return err
 		}

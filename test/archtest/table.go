@@ -209,6 +209,7 @@ func layers() map[string]Layer {
 		"internal/cron":              {0, "due times of cron expressions"},
 		"internal/datadir":           {0, "private data directories"},
 		"internal/diagnose":          {0, "finds the cause of a failure in a log"},
+		"internal/dirid":             {0, "whether two hosts have the same directory at a path"},
 		"internal/dirtree":           {0, "removal of directory trees that jobs have written"},
 		"internal/hang":              {0, "timeouts that tell a hung call from a busy host"},
 		"internal/lifecycle":         {0, "actor group"},

@@ -165,6 +165,14 @@ func (u *Account) Environ(env []string) []string {
 	return append(slices.Clip(env), "HOME="+u.Home, "USER="+u.Name, "LOGNAME="+u.Name)
 }
 
+// Do calls f with the account's file system permissions, unless it returns an error. f must not start goroutines.
+func (u *Account) Do(f func()) error {
+	return u.impersonate(func() error {
+		f()
+		return nil
+	})
+}
+
 // CannotEnter reports whether the account lacks the permission to enter dir.
 func (u *Account) CannotEnter(dir string) bool { return errors.Is(u.enter(dir), fs.ErrPermission) }
 

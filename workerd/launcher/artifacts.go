@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -142,10 +143,11 @@ func RemoveArtifacts(w *workdir.Dir, id workdir.LaunchID) error {
 		return err
 	}
 	if record := new(artifactsRecord); statefile.Unmarshal(data, record) == nil {
+		_, err := w.Root().Lstat(filepath.Join(record.Dir, workdir.ReadOnlyMarker))
+		if err == nil || slices.Contains(record.Names, projectzip.Name) { // CreateCopy has moved the artifacts
+			leftfiles.RemoveInputs(w, record.Dir)
+		}
 		for _, name := range record.Names {
-			if name == projectzip.Name {
-				leftfiles.RemoveInputs(w, record.Dir)
-			}
 			file := filepath.Join(record.Dir, name)
 			if info, err := w.Root().Lstat(file); err == nil && info.ModTime().Equal(record.StagedAt) {
 				_ = w.Root().Unlink(file)

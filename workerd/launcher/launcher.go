@@ -40,6 +40,7 @@ const (
 	EnvLogURLStdout   = "HEARTH_LOG_URL_STDOUT"
 	EnvLogURLStderr   = "HEARTH_LOG_URL_STDERR"
 	EnvResourcesFile  = "HEARTH_RESOURCES_FILE" // Spark's format; set only if resources are assigned
+	EnvDirReadOnly    = "HEARTH_DIR_READ_ONLY"  // 1 if the working directory is read-only
 	EnvResourcePrefix = "HEARTH_RESOURCE_"      // followed by the name in upper case; addresses separated by commas
 
 	envPrefix = "HEARTH_"
@@ -164,10 +165,15 @@ func (l *Launcher) Prepare(
 	if err := errors.Join(c.applyTimeZone(lr.Spec.TimeZone, dir), c.checkLocale(lr.Spec.UsesSpark())); err != nil {
 		return supervisor.StartRequest{}, err
 	}
+	filesDir := dir // where the sent files will be
+	if lr.Spec.ReadOnlyDir {
+		filesDir = copyIn(dir)
+		c.files = append(slices.Clip(c.files), model.File{Name: workdir.ReadOnlyMarker, Mode: 0o600})
+	}
 	if err := writeFiles(dir, lr.Secret, c.files); err != nil {
 		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 	}
-	if err := errors.Join(writeResources(dir, lr), linkClassPath(dir, c.onClassPath)); err != nil {
+	if err := errors.Join(writeResources(dir, lr), linkClassPath(dir, filesDir, c.onClassPath)); err != nil {
 		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", lr.Ref, err)
 	}
 	tlsDir := ""
@@ -179,10 +185,6 @@ func (l *Launcher) Prepare(
 	}
 	if len(lr.MasterAddr) > 0 {
 		masters = lr.MasterAddr
-	}
-	cwd := dir
-	if lr.Spec.Command.Dir != "" {
-		cwd = lr.Spec.Command.Dir
 	}
 	var rotation supervisor.Rotation
 	if lr.Spec.Kind == model.KindSpark {
@@ -200,7 +202,7 @@ func (l *Launcher) Prepare(
 		Argv:            c.argv,
 		Env:             env,
 		RunAs:           runAs,
-		Dir:             cwd,
+		Dir:             cmp.Or(lr.Spec.Command.Dir, filesDir),
 		Stdout:          filepath.Join(dir, "stdout"),
 		Stderr:          filepath.Join(dir, "stderr"),
 		Header:          c.preamble(lr),
@@ -282,6 +284,10 @@ func (l *Launcher) environment(lr *wire.LaunchRequest, c command, dir, tlsDir st
 	setJobVariables(env, lr)
 	if lr.Spec.ScheduledTime != "" {
 		env[model.EnvScheduledTime] = lr.Spec.ScheduledTime
+	}
+	delete(env, EnvDirReadOnly) // a job that another job submits may have inherited it
+	if lr.Spec.ReadOnlyDir {
+		env[EnvDirReadOnly] = "1"
 	}
 	env[EnvCores] = strconv.Itoa(lr.Cores)
 	env[EnvMemoryMiB] = strconv.FormatInt(lr.MemoryMiB, 10)

@@ -17,25 +17,23 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
-// ExtractProject unpacks the job's project, if it has one, into the directory of the process, and makes the process
-// find its modules and commands. It must follow PlaceArtifacts and precede Assign.
+// ExtractProject unpacks the job's project, if it has one, into the directory of the process or into its read-only
+// copy, and makes the process find its modules and commands. It must follow PlaceArtifacts and CreateCopy, and precede
+// SealCopy and Assign.
 func ExtractProject(ctx context.Context, lr *wire.LaunchRequest, req *supervisor.StartRequest) error {
-	if !slices.ContainsFunc(lr.Spec.Artifacts, func(x model.Artifact) bool { return x.Name == projectzip.Name }) {
+	if !hasProject(lr) {
 		return nil
 	}
-	dir := filepath.Dir(req.Stdout)
-	var err error
-	if lr.Spec.UsesSpark() && lr.Spec.Command.Dir != "" {
-		err = projectzip.ExtractReadOnly(ctx, dir)
-		dir = filepath.Join(dir, projectzip.SparkAlias)
-	} else {
-		err = projectzip.Extract(ctx, dir)
+	own := filepath.Dir(req.Stdout)
+	dir := own
+	if hasCopy(lr) {
+		dir = copyIn(own)
 	}
-	if err != nil {
+	if err := projectzip.Extract(ctx, own, dir); err != nil {
 		return fmt.Errorf("extract the project: %w", err)
 	}
-	if lr.Spec.UsesSpark() {
-		if err := returnKeytabs(dir, &lr.Spec.ProcessSpec); err != nil {
+	if lr.Spec.UsesSpark() && !hasCopy(lr) {
+		if err := returnKeytabs(own, &lr.Spec.ProcessSpec); err != nil {
 			return fmt.Errorf("add the keytabs to the project: %w", err)
 		}
 	}
@@ -44,4 +42,8 @@ func ExtractProject(ctx context.Context, lr *wire.LaunchRequest, req *supervisor
 	env["PATH"] = filepath.Join(support, "bin") + ":" + cmp.Or(env["PATH"], "/usr/bin:/bin")
 	req.Env = env.List()
 	return nil
+}
+
+func hasProject(lr *wire.LaunchRequest) bool {
+	return slices.ContainsFunc(lr.Spec.Artifacts, func(x model.Artifact) bool { return x.Name == projectzip.Name })
 }

@@ -106,8 +106,8 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 	}, nil
 }
 
-// linkClassPath fills launch.ClassPathDir with links to files in dir, which need not exist yet.
-func linkClassPath(dir string, names []string) error {
+// linkClassPath fills launch.ClassPathDir with links to files in filesDir, which need not exist yet.
+func linkClassPath(dir, filesDir string, names []string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func linkClassPath(dir string, names []string) error {
 		if err := root.MkdirAll(filepath.Dir(link), 0o700); err != nil {
 			return err
 		}
-		if err := root.Symlink(filepath.Join(dir, name), link); err != nil {
+		if err := root.Symlink(filepath.Join(filesDir, name), link); err != nil {
 			return err
 		}
 	}

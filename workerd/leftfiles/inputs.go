@@ -5,6 +5,7 @@ package leftfiles
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/jobfile"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -82,7 +84,10 @@ func RemoveInputs(work jobfile.Tree, rel string) {
 	in, _ := readInputs(context.Background(), dir) // without the record, nothing is an input
 	w := walker{visit: func(parent *os.File, name string, st *unix.Stat_t) bool {
 		if in.atLaunch[fingerprintOf(name, st)] && in.datasets.rootOf(name) == "" {
-			_ = unix.Unlinkat(int(parent.Fd()), path.Base(name), 0)
+			err := unix.Unlinkat(int(parent.Fd()), path.Base(name), 0)
+			if errors.Is(err, unix.EACCES) && strings.HasPrefix(name, api.ExecutorProjectDir+"/") { // a read-only copy
+				_, _ = parent.Chmod(0o700), unix.Unlinkat(int(parent.Fd()), path.Base(name), 0)
+			}
 		}
 		return true
 	}}

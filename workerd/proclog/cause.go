@@ -31,7 +31,9 @@ func (d Diagnoser) StderrTail(ref model.ExecutorRef) string {
 	if err != nil {
 		return ""
 	}
-	return d.forMasters(ref, rel, diagnose.Program(tails(d.Dir, rel, maxTailBytes))).String()
+	logs := tails(d.Dir, rel, maxTailBytes)
+	// A shell goes on after a failed write, so its last line may be about something else.
+	return d.forMasters(ref, rel, d.withReadOnlyDir(rel, diagnose.Program(logs), logs.Stderr)).String()
 }
 
 // SparkCause is like StderrTail for a JVM, whose last line is rarely the cause.
@@ -93,6 +95,7 @@ func sanitize(w jobfile.Tree, ref model.ExecutorRef, f diagnose.Finding) diagnos
 // forMasters is sanitize for the error of the process in dir. A quote that it drops stays beside the logs, where
 // those who may read the logs can get it as api.LogWithheldError.
 func (d Diagnoser) forMasters(ref model.ExecutorRef, dir string, f diagnose.Finding) diagnose.Finding {
+	f = d.withReadOnlyDir(dir, f, "")
 	safe, quote := sanitize(d.Dir, ref, f), jobfile.SanitizeLine(f.Quote)
 	if safe.Quote == quote {
 		return safe

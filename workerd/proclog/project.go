@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/internal/projectzip"
 	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // withProjectFile explains the error of a driver with --chdir and a project, if it has missed a file in its working
@@ -33,4 +34,12 @@ func (d Diagnoser) withProjectFile(dir string, f diagnose.Finding) diagnose.Find
 		}
 	}
 	return f
+}
+
+// withReadOnlyDir explains a failed write of a process whose working directory is read-only. dir is its own directory.
+func (d Diagnoser) withReadOnlyDir(dir string, f diagnose.Finding, stderr string) diagnose.Finding {
+	if _, err := d.Dir.Root().Lstat(filepath.Join(dir, workdir.ReadOnlyMarker)); err != nil {
+		return f
+	}
+	return diagnose.InReadOnlyDir(f, stderr, projectzip.SparkAlias)
 }

@@ -217,7 +217,7 @@ func (r *StartRequest) texts() []string {
 	if r.RunAs != nil {
 		texts = append(texts, r.RunAs.Mounts.Paths()...)
 	}
-	return append(texts, r.Dir, r.Stdout, r.Stderr, r.Header)
+	return append(texts, r.Dir, r.Stdout, r.Stderr, r.Header, r.ReadOnly)
 }
 
 func (r *Rotation) check() error {

@@ -22,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/workerd/supervisor/limits"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
 // Config configures a supervisor.
@@ -264,6 +265,7 @@ func (s *Server) prepare(ctx context.Context) (_ *datadir.Lock, err error) {
 		Version: ProtocolVersion, WorkerID: s.cfg.WorkerID,
 		Proc: Proc{PID: self.PID, StartTicks: self.StartTicks, BootID: boot},
 	}
+	s.info.ReadOnlyMounts = WithMounts(shim.Mounts{ReadOnly: "/etc"}, func() error { return nil }) == nil
 	if err := s.loadExits(); err != nil {
 		return nil, err
 	}

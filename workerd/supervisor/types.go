@@ -74,6 +74,9 @@ type StartRequest struct {
 	Leased bool `json:"leased,omitempty"`
 	// RunAs is the user to run as; nil means the supervisor's user.
 	RunAs *User `json:"run_as,omitempty"`
+	// ReadOnly, if set, is a directory that a process without RunAs sees through a read-only mount. It requires
+	// Info.ReadOnlyMounts.
+	ReadOnly string `json:"read_only,omitempty"`
 }
 
 // Started is the response to Start.
@@ -172,4 +175,6 @@ type Info struct {
 	CPUWeights    bool   `json:"cpu_weights"`
 	ProcessLimits bool   `json:"process_limits"`
 	LimitsError   string `json:"limits_error,omitempty"`
+	// ReadOnlyMounts reports whether the supervisor can honor StartRequest.ReadOnly, which needs CAP_SYS_ADMIN.
+	ReadOnlyMounts bool `json:"read_only_mounts,omitempty"`
 }

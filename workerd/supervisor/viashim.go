@@ -32,6 +32,7 @@ func (s *Server) launch(e *entry, req *StartRequest) error {
 		Dir: req.Dir, Argv: req.Argv, Env: req.Env,
 		Files: []int{int(e.streams[0].Fd()), int(e.streams[1].Fd())}, // stdout and stderr
 	}
+	c.Mounts.ReadOnly = req.ReadOnly
 	if u := req.RunAs; u != nil {
 		c.User, c.Mounts = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}, u.Mounts
 	}

@@ -49,6 +49,8 @@ const (
 	MarkerFile = ".hearth"
 	// ScratchDir is shared by an application's executors.
 	ScratchDir = "scratch"
+	// ReadOnlyMarker is in the directory of a process whose working directory is read-only.
+	ReadOnlyMarker = ".hearth-read-only"
 	// StagedDir has the copies of artifacts to which the application's processes get hard links. Links into
 	// the cache would not do: Spark must own a file to chmod and link it, and an owner could change it for
 	// later applications.

@@ -333,7 +333,7 @@ func TestSimSubmit_NotesWhatNewVersionDrops(t *testing.T) {
 		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~2~*~*~* --time-zone Europe/Berlin"+flags+" -- true", 0)
 		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* --time-zone UTC -- true", 0, append(dropped,
 			"now has --time-zone UTC instead of Europe/Berlin$", `now has --schedule .0 3 \* \* \*. instead of .0 2 `)...)
-		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* -- false", 0, `schedule run nightly.\nnightly$`) // no note
+		ann.match("submit --deploy-mode cluster --name nightly --schedule 0~3~*~*~* -- false", 0, `schedule run nightly.\n.*is read-only.*\nnightly$`) // no note
 
 		ann.match("submit --deploy-mode cluster --detach --name clicks --replace"+flags+" -- sleep forever", 0)
 		ann.match("submit --deploy-mode cluster --detach --name clicks --replace -- sleep forever", 0, dropped...)

@@ -11,7 +11,7 @@ REPORT = 'Traceback (most recent call last):\n  Notebook "%s", cell [%d]\n%s: %s
 PIP_INSTALL = re.compile(r"^[ \t]*[%!].*\bpip3? +install\b([^#\n]*)", re.M)
 PIN = re.compile(r"([\w.-]+)(?:\[[^]]*\])?==(\d+(?:\.\d+)*)(?![\w.])")
 
-# With --chdir, the working directory is the user's, and sent files are in these two.
+# With --chdir, the working directory is the user's, and a read-only one is PROJECT. Sent files are in these two.
 HAS_CHDIR = "_HEARTH_CHDIR" in os.environ
 OWN_DIR = os.path.dirname(os.path.abspath(__file__))
 PROJECT = os.path.join(OWN_DIR, ".hearth-project")
@@ -77,11 +77,12 @@ def run_notebook(path):
 
     notebook = nbformat.read(locate(path), as_version=4)
     output = os.path.splitext(path)[0] + ".out.ipynb"
-    if HAS_CHDIR:
+    if HAS_CHDIR and "HEARTH_DIR_READ_ONLY" not in os.environ:
         directory, output = os.getcwd(), os.path.join(OWN_DIR, os.path.basename(output))
     else:
-        directory = os.path.dirname(os.path.abspath(path))
-        with open(".hearth-notebook-dir", "wb") as f:  # for Differences.java
+        directory, output = os.path.dirname(os.path.abspath(path)), os.path.join(OWN_DIR, output)
+        os.makedirs(os.path.dirname(output), exist_ok=True)
+        with open(os.path.join(OWN_DIR, ".hearth-notebook-dir"), "wb") as f:  # for Differences.java
             f.write(os.fsencode(directory))
 
     client = Client(notebook, km=kernel_manager(tempfile.mkdtemp()), timeout=None, startup_timeout=600)

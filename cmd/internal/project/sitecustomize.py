@@ -25,7 +25,7 @@ def add_to_path(roots):
 def is_in_executor():
     """Spark starts a UDF's Python in the executor's directory, or in a session's below it."""
     current = os.getcwd()
-    extracted_by_spark = os.path.basename(PROJECT) == ".hearth-project"
+    extracted_by_spark = os.path.basename(PROJECT) == ".hearth-project" and "HEARTH_DIR_READ_ONLY" not in os.environ
     return extracted_by_spark and os.path.dirname(os.path.realpath(PROJECT)) in (current, os.path.dirname(current))
 
 

@@ -230,7 +230,7 @@ func (p *plan) fill(j *item) error {
 	j.fileBytes = p.transfer.ownBytes(files)
 	j.task = tasksched.Task{
 		Argv: []string{p.shell, "-c", j.command},
-		Env:  env, Dir: p.dir, Timeout: p.Timeout, Files: files, Return: returns, Tag: j,
+		Env:  env, Dir: p.dir, DirInode: p.dirInode, Timeout: p.Timeout, Files: files, Return: returns, Tag: j,
 	}
 	return nil
 }
@@ -311,7 +311,8 @@ func (e *engine) haltNow() bool {
 }
 
 const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
---chdir DIR, or use a temporary one with --private-dir and copy files with --file and --return`
+--chdir DIR (--chdir . for their own directory of that path), or use a temporary one with
+--private-dir and copy files with --file and --return`
 
 // result retries or completes the item that r belongs to.
 func (e *engine) result(ctx context.Context, r *tasksched.Result) error {

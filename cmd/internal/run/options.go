@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/executor/taskapp"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
+	"github.com/hearthd/hearth/internal/dirid"
 	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
 )
@@ -139,6 +140,7 @@ type plan struct {
 	colsep   *regexp.Regexp // nil without Colsep
 	shell    string
 	dir      string // on the workers; empty for a private one
+	dirInode uint64 // set if dir is the current directory by default
 	slots    int    // highest slot number; 0 if tasks do not use theirs
 	env      []string
 	transfer transfer
@@ -198,6 +200,9 @@ func (o Options) prepare() (*plan, error) {
 	p.transfer, err = newTransfer(o.Transfer, o.Return)
 	note(err)
 	p.dir, err = o.directory()
+	if o.Chdir == "" && p.dir != "" {
+		p.dirInode = dirid.Inode(p.dir)
+	}
 	note(err)
 	note(p.prepareInputs())
 	if len(errs) > 0 {

@@ -22,6 +22,8 @@ type Task struct {
 	// Return names files, relative to the task's directory, to deliver in Result.Files. If one is
 	// missing or they exceed wire.MaxReturnBytes, a successful process gets the outcome FAILED.
 	Return []string
+	// DirInode is as in wire.ExecTask.
+	DirInode uint64
 	// Retry marks the resubmission of a failed task. It runs before new tasks and is exempt from
 	// MaxQueued.
 	Retry bool
@@ -114,6 +116,7 @@ func newTask(t *Task) *task {
 	}
 	rec := &task{tag: t.Tag, retry: t.Retry, spec: wire.ExecTask{
 		Attempt: 1, TimeoutMs: timeout, Argv: t.Argv, Env: t.Env, Dir: t.Dir, Files: t.Files, Return: t.Return,
+		DirInode: t.DirInode,
 	}}
 	if len(t.FailedOn) > 0 {
 		rec.history().failedOn = t.FailedOn

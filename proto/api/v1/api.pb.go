@@ -101,7 +101,10 @@ type SubmitRequest struct {
 	DeployMode string `protobuf:"bytes,32,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
 	// In cluster mode, the job is meant to run for ever. Its driver restarts if it fails, without a limit unless
 	// retries is set, and if its worker is lost or drained.
-	Supervise     bool `protobuf:"varint,33,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	Supervise bool `protobuf:"varint,33,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	// Whether the job may write to the new directory in which it runs without chdir. Default: true, but false with
+	// supervise and in a schedule, because the next run would silently begin without those files.
+	Scratch       *bool `protobuf:"varint,34,opt,name=scratch,proto3,oneof" json:"scratch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -349,6 +352,13 @@ func (x *SubmitRequest) GetDeployMode() string {
 func (x *SubmitRequest) GetSupervise() bool {
 	if x != nil {
 		return x.Supervise
+	}
+	return false
+}
+
+func (x *SubmitRequest) GetScratch() bool {
+	if x != nil && x.Scratch != nil {
+		return *x.Scratch
 	}
 	return false
 }
@@ -3104,7 +3114,7 @@ var File_api_v1_api_proto protoreflect.FileDescriptor
 
 const file_api_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xdc\f\n" +
+	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\x87\r\n" +
 	"\rSubmitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x12\x1d\n" +
 	"\n" +
@@ -3144,7 +3154,8 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x05spark\x18\x1f \x01(\v2\x1f.hearth.api.v1.SparkApplicationR\x05spark\x12\x1f\n" +
 	"\vdeploy_mode\x18  \x01(\tR\n" +
 	"deployMode\x12\x1c\n" +
-	"\tsupervise\x18! \x01(\bR\tsupervise\x1a<\n" +
+	"\tsupervise\x18! \x01(\bR\tsupervise\x12\x1d\n" +
+	"\ascratch\x18\" \x01(\bH\x06R\ascratch\x88\x01\x01\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -3172,7 +3183,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06_coresB\f\n" +
 	"\n" +
 	"_max_coresB\x10\n" +
-	"\x0e_min_executors\"\xd9\x01\n" +
+	"\x0e_min_executorsB\n" +
+	"\n" +
+	"\b_scratch\"\xd9\x01\n" +
 	"\x10SparkApplication\x12\x1a\n" +
 	"\bresource\x18\x01 \x01(\tR\bresource\x12\x1d\n" +
 	"\n" +

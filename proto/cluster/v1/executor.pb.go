@@ -366,6 +366,7 @@ type ExecTask struct {
 	Files     []*File                `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
 	// Files to send back, relative to the working directory.
 	Return        [][]byte `protobuf:"bytes,60,rep,name=return,proto3" json:"return,omitempty"`
+	DirInode      uint64   `protobuf:"varint,61,opt,name=dir_inode,json=dirInode,proto3" json:"dir_inode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -454,6 +455,13 @@ func (x *ExecTask) GetReturn() [][]byte {
 		return x.Return
 	}
 	return nil
+}
+
+func (x *ExecTask) GetDirInode() uint64 {
+	if x != nil {
+		return x.DirInode
+	}
+	return 0
 }
 
 type TaskResult struct {
@@ -790,7 +798,7 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\x0fExecutorWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aadopted\x18\x02 \x03(\x04R\aadopted\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xd2\x01\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xef\x01\n" +
 	"\bExecTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x03R\aattempt\x12\x12\n" +
@@ -800,7 +808,8 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\x03R\ttimeoutMs\x12-\n" +
 	"\x05files\x18\a \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12\x16\n" +
-	"\x06return\x18< \x03(\fR\x06return\"\x90\x03\n" +
+	"\x06return\x18< \x03(\fR\x06return\x12\x1b\n" +
+	"\tdir_inode\x18= \x01(\x04R\bdirInode\"\x90\x03\n" +
 	"\n" +
 	"TaskResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +

@@ -1780,8 +1780,12 @@ type ProcessSpec struct {
 	RetryDelayMs    int64                  `protobuf:"varint,23,opt,name=retry_delay_ms,json=retryDelayMs,proto3" json:"retry_delay_ms,omitempty"` // 0: the default
 	TimeZone        string                 `protobuf:"bytes,24,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	OptionalSecrets []string               `protobuf:"bytes,25,rep,name=optional_secrets,json=optionalSecrets,proto3" json:"optional_secrets,omitempty"` // targets that a process can start without; sorted
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// These three need feature level 4.
+	ReadOnlyDir   bool   `protobuf:"varint,26,opt,name=read_only_dir,json=readOnlyDir,proto3" json:"read_only_dir,omitempty"`
+	DirInode      uint64 `protobuf:"varint,27,opt,name=dir_inode,json=dirInode,proto3" json:"dir_inode,omitempty"`
+	DirSeenAt     int64  `protobuf:"varint,28,opt,name=dir_seen_at,json=dirSeenAt,proto3" json:"dir_seen_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProcessSpec) Reset() {
@@ -1938,6 +1942,27 @@ func (x *ProcessSpec) GetOptionalSecrets() []string {
 		return x.OptionalSecrets
 	}
 	return nil
+}
+
+func (x *ProcessSpec) GetReadOnlyDir() bool {
+	if x != nil {
+		return x.ReadOnlyDir
+	}
+	return false
+}
+
+func (x *ProcessSpec) GetDirInode() uint64 {
+	if x != nil {
+		return x.DirInode
+	}
+	return 0
+}
+
+func (x *ProcessSpec) GetDirSeenAt() int64 {
+	if x != nil {
+		return x.DirSeenAt
+	}
+	return 0
 }
 
 // A virtual environment. model.Python documents the fields.
@@ -6875,7 +6900,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x88\x06\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xe9\x06\n" +
 	"\vProcessSpec\x12:\n" +
 	"\acommand\x18\x01 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
 	"\x05files\x18\x02 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
@@ -6896,7 +6921,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0escheduled_time\x18\x16 \x01(\tR\rscheduledTime\x12$\n" +
 	"\x0eretry_delay_ms\x18\x17 \x01(\x03R\fretryDelayMs\x12\x1b\n" +
 	"\ttime_zone\x18\x18 \x01(\tR\btimeZone\x12)\n" +
-	"\x10optional_secrets\x18\x19 \x03(\tR\x0foptionalSecrets\"`\n" +
+	"\x10optional_secrets\x18\x19 \x03(\tR\x0foptionalSecrets\x12\"\n" +
+	"\rread_only_dir\x18\x1a \x01(\bR\vreadOnlyDir\x12\x1b\n" +
+	"\tdir_inode\x18\x1b \x01(\x04R\bdirInode\x12\x1e\n" +
+	"\vdir_seen_at\x18\x1c \x01(\x03R\tdirSeenAt\"`\n" +
 	"\x06Python\x12\"\n" +
 	"\frequirements\x18\x01 \x01(\tR\frequirements\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +

@@ -90,7 +90,8 @@ class Job:
         Args:
             *paths: Files or directories, relative to the job's directory. The default is all new and changed files.
             out: The local directory. The default is a new one, which is named after the job's ID.
-            force: Whether to replace local files that differ. A dataset is replaced as a whole, after the transfer.
+            force: Whether to replace local files that differ. A dataset is replaced as a whole, after the transfer,
+                and only if it was sent with the job or `paths` names it.
                 What the project has left out is replaced only if `paths` names it.
             max_size: The limit for all files together. The default is `"10g"`.
 
@@ -132,6 +133,7 @@ def submit(
     name: str | None = None,
     module: bool = False,
     chdir: StrPath | None = None,
+    scratch: bool = False,
     project: StrPath | None = None,
     include: Sequence[StrPath] = (),
     exclude: Sequence[StrPath] = (),
@@ -158,6 +160,7 @@ def submit(
         module: Whether `application` is a module, as for `python -m`.
         chdir: A directory on storage that the workers share. The job runs there, and what it writes there lasts.
             With `project`, code comes from the project, and only relative paths mean this directory.
+        scratch: Whether a supervised job may write to its new directory, whose files a restart does not see.
         project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
         include: Files or directories of the project to send although they are ignored or large.
         exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
@@ -199,6 +202,7 @@ def submit(
         name=name,
         module=module or None,
         chdir=chdir and Path(chdir).expanduser(),
+        scratch=scratch or None,
         project=project,
         requirements=requirements,
         python=python,

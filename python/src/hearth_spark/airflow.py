@@ -23,7 +23,7 @@ class HearthSparkOperator(BaseOperator):
 
     If Airflow loses the task's process, the retry attaches to the job, or succeeds if the job has finished meanwhile.
     A retry after a failed job submits a new one, and so does a cleared task. Two jobs of one task instance never run
-    concurrently. The arguments are those of `hearth_spark.submit`, and all of them are templated.
+    concurrently. The arguments are those of `hearth_spark.submit`, and all but the booleans are templated.
 
     Args:
         application: A Python file or jar on Airflow's worker, or a URL that Hearth's workers can read.
@@ -31,6 +31,8 @@ class HearthSparkOperator(BaseOperator):
         module: Whether `application` is a module, as for `python -m`.
         chdir: A directory on storage that the workers share. The job runs there, and what it writes there lasts.
             With `project`, code comes from the project, and only relative paths mean this directory.
+        scratch: Whether the job may write to its new directory, whose files no other task or run sees. Without this
+            or `chdir`, that directory is read-only.
         project: A directory to send, with its modules, small files and dependencies. The job starts in a copy of it.
         include: Files or directories of the project to send although they are ignored or large.
         exclude: Files, directories or patterns such as `"*.parquet"` to leave out of the project.
@@ -79,6 +81,7 @@ class HearthSparkOperator(BaseOperator):
         args: Sequence[object] = (),
         module: bool = False,
         chdir: StrPath | None = None,
+        scratch: bool = False,
         project: StrPath | None = None,
         include: Sequence[StrPath] = (),
         exclude: Sequence[StrPath] = (),
@@ -99,6 +102,7 @@ class HearthSparkOperator(BaseOperator):
         self.args = args
         self.module = module
         self.chdir = chdir
+        self.scratch = scratch
         self.project = project
         self.include = include
         self.exclude = exclude
@@ -166,6 +170,7 @@ class HearthSparkOperator(BaseOperator):
             self.args,
             module=self.module,
             chdir=self.chdir,
+            scratch=self.scratch,
             project=self.project,
             include=self.include,
             exclude=self.exclude,
@@ -175,7 +180,7 @@ class HearthSparkOperator(BaseOperator):
             secrets=self.secrets,
             env={**(self.env or {}), _MAX_TRIES: instance.max_tries},
             env_file=self.env_file,
-            conf=self.conf,
+            conf={"spark.hearth.scratch": False, **(self.conf or {})},  # read-only, unless a flag says otherwise
             queue=self.hearth_queue,
             flags=[*self.flags, "--name", _job_name(instance), "--replace"],
             cluster=self.cluster,

@@ -1,4 +1,4 @@
-"""The sitecustomize of every Python in a Spark job with --chdir."""
+"""The sitecustomize of every Python in a Spark job with --chdir or a read-only directory."""
 
 # Every start of Python would pay for the import of pathlib.
 # ruff: noqa: PTH109, PTH112, PTH118, PTH119, PTH120
@@ -32,7 +32,7 @@ def activate() -> None:
             os.chdir(CHDIR)
         except OSError as error:  # module site would print any Exception, and go on in the wrong directory
             sys.exit(f"Error: cannot enter the directory of --chdir: {error}")
-    if has_project:
+    if has_project and "HEARTH_DIR_READ_ONLY" not in os.environ:  # then CHDIR is the project
         sys.path_hooks.insert(0, NoModules)
         sys.path_importer_cache.clear()
 

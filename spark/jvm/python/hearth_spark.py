@@ -54,7 +54,7 @@ def download(path, **arguments):
 
 def _require_directory(chdir: "str | os.PathLike[str]") -> None:
     """Fails unless the job runs there. Its output would otherwise go to another directory, or end with the job."""
-    given = os.environ.get("_HEARTH_CHDIR")
+    given = None if "HEARTH_DIR_READ_ONLY" in os.environ else os.environ.get("_HEARTH_CHDIR")
     if not given or os.path.realpath(os.path.expanduser(chdir)) != os.path.realpath(given):
         actual = f"runs in {given}" if given else "has no --chdir"
         raise HearthError(f"connect() asks for chdir='{chdir}', but this job {actual}; submit it with --chdir {chdir}")

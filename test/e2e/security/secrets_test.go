@@ -134,7 +134,7 @@ func TestKnownKeys_ReachTheProcessButNotTheMastersDisk(t *testing.T) {
 		return result
 	}
 	job := string(submit("--wait").App(t))
-	submit("--name", "nightly", "--schedule", "@yearly")
+	submit("--name", "nightly", "--schedule", "@yearly", "--scratch")
 	envFile := filepath.Join(filepath.Dir(keytab), ".env")
 	if err := os.WriteFile(envFile, []byte("URL='"+secretValue+"'\n"), 0o644); err != nil {
 		t.Fatal(err)

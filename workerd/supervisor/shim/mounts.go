@@ -53,16 +53,12 @@ func Confine(c Command) error {
 	if m.Etc == "" && m.Tmp == "" && m.ReadOnly == "" && !m.HideProcesses {
 		return nil
 	}
-	if err := syscall.Unshare(syscall.CLONE_NEWNS); err != nil {
-		return os.NewSyscallError("create a mount namespace (the worker needs CAP_SYS_ADMIN)", err)
-	}
-	if m.Tmp != "" && m.Shm == "" {
+	err := enterNamespace()
+	if err == nil && m.Tmp != "" && m.Shm == "" {
 		// System V shared memory would outlive the process. A kernel may lack IPC namespaces, or free them more
 		// slowly than a job array uses them up. Neither is worth a failed launch.
 		_ = syscall.Unshare(syscall.CLONE_NEWIPC)
 	}
-	// Later mounts of the host, such as those of autofs, propagate in. Nothing propagates out.
-	err := mount("", "/", "", syscall.MS_REC|syscall.MS_SLAVE, "")
 	if err == nil && m.Etc != "" {
 		err = replaceEtc(m.Etc)
 	}
@@ -76,6 +72,27 @@ func Confine(c Command) error {
 		err = hideProcesses()
 	}
 	return err
+}
+
+// protect makes dir, unless it is empty, read-only for the calling thread and its children. Unlike Confine, it leaves
+// setuid programs working, because it serves only processes that are root already.
+func protect(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	if err := enterNamespace(); err != nil {
+		return err
+	}
+	return mountReadOnly(dir)
+}
+
+// enterNamespace moves the calling thread into a new mount namespace.
+func enterNamespace() error {
+	if err := syscall.Unshare(syscall.CLONE_NEWNS); err != nil {
+		return os.NewSyscallError("create a mount namespace (the worker needs CAP_SYS_ADMIN)", err)
+	}
+	// Later mounts of the host, such as those of autofs, propagate in. Nothing propagates out.
+	return mount("", "/", "", syscall.MS_REC|syscall.MS_SLAVE, "")
 }
 
 func mount(source, target, kind string, flags uintptr, options string) error {

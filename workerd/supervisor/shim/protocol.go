@@ -32,7 +32,7 @@ type Command struct {
 	Argv, Env []string
 	Files     []int               // descriptors of stdout, stderr and, optionally, the cgroup to start in
 	User      *syscall.Credential // nil for the shim's own
-	Mounts    Mounts              // ignored without User
+	Mounts    Mounts              // without User, only ReadOnly applies
 }
 
 // Send writes c to a shim's socket. It blocks if c is large and the shim does not read.

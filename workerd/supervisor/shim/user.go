@@ -24,6 +24,9 @@ const (
 func resolveAsUser(c Command) (program string, failure Result) {
 	u := c.User
 	if u == nil {
+		if err := protect(c.Mounts.ReadOnly); err != nil {
+			return "", failed(SpawnFailed, err.Error())
+		}
 		return resolve(c)
 	}
 	if err := setGroups(u.Groups); err != nil {

@@ -76,6 +76,7 @@ func printSubmission(w io.Writer, v api.SubmissionView) error {
 	l.add("queue", v.Queue)
 	l.add("command", run.QuoteAll(v.Command))
 	l.add("chdir", v.Dir)
+	l.addIf(v.ReadOnlyDir, "directory", "read-only")
 	l.add("env", v.Env...)
 	l.add("secret", assignments(v.Secrets)...)
 	for _, f := range v.Files {

@@ -175,7 +175,8 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 // groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags",
-		"module", "class", "name", "chdir", "conf", "properties-file", "spark-version", "env", "env-file", "unset-env",
+		"module", "class", "name", "conf", "chdir", "scratch", "properties-file", "spark-version",
+		"env", "env-file", "unset-env",
 		"secret", "principal", "keytab",
 		"driver-java-options")
 	cmdutil.GroupFlags(cmd, "Resource flags",
@@ -271,6 +272,9 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
 	}
 	f.Python.HasChdir = req.Properties[sparkconf.Chdir] != "" // it may also come from a file
+	if f.Recurring.Scheduled() && strings.TrimSpace(req.Properties[sparkconf.Scratch]) == "" {
+		req.Properties[sparkconf.Scratch] = "false"
+	}
 	f.chooseWait(cmd, req.Properties)
 	maps.Copy(req.Env, f.variables)
 	req = req.Translate()
@@ -298,7 +302,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		cmdutil.Warnf(cmd, "%s", warning)
 	}
 	return req, ps.UsageError(func() error {
-		_, err := req.Spec([]string{"localhost:7077"}) // validate before connecting
+		_, err := req.JobSpec([]string{"localhost:7077"}) // validate before connecting
 		return err
 	})
 }
@@ -329,7 +333,7 @@ func (f *sparkFlags) sparkSpec(
 	if warning != "" {
 		cmdutil.Warnf(cmd, "%s", warning)
 	}
-	spec, err := req.WithShuffleService(workers).Spec(sparkMasters(cluster))
+	spec, err := req.WithShuffleService(workers).JobSpec(sparkMasters(cluster))
 	if err := cmp.Or(err, checkPrincipal(&spec)); err != nil {
 		return model.JobSpec{}, err
 	}

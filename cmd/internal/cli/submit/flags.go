@@ -33,6 +33,7 @@ type WorkFlags struct {
 	Secrets    []string
 	Python     PythonFlags
 	supervise  bool
+	scratch    bool
 	retries    int
 	retryDelay time.Duration
 	maxRuntime time.Duration
@@ -64,6 +65,7 @@ func (f *WorkFlags) Bind(cmd *cobra.Command, retriesDefault string) {
 	f.Recurring.bind(cmd)
 	fs.BoolVar(&f.supervise, "supervise", false,
 		"the job runs for ever: restart its driver whenever it fails, or its worker is lost or drained")
+	fs.BoolVar(&f.scratch, "scratch", false, scratchUsage)
 	fs.IntVar(&f.retries, "retries", 0, "how many times to run a failed job again; 0 also rules out "+
 		"a restart after a lost worker, a drain or a preemption (default: "+retriesDefault+")")
 	cmdutil.DurationVar(fs, &f.retryDelay, "retry-delay", 0,
@@ -218,6 +220,7 @@ func (f *WorkFlags) AddCommonProperties(cmd *cobra.Command, props map[string]str
 		"max-runtime": sparksubmit.MaxRuntimeProperty,
 		"kill-grace":  sparksubmit.KillGraceProperty,
 		"disconnect":  sparksubmit.DisconnectProperty,
+		"scratch":     sparkconf.Scratch,
 	} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed {
 			props[property] = flag.Value.String()

@@ -34,6 +34,9 @@ func (f *WorkFlags) Send(cmd *cobra.Command, s cmdutil.Streams, build buildFunc)
 		if err != nil {
 			return "", err
 		}
+		if err := f.checkReadOnly(ctx, cmd, c, &job); err != nil {
+			return "", err
+		}
 		job.Named = f.Recurring.Named
 		resp, err := c.SubmitJob(ctx, job)
 		PrintLeadersNotes(cmd, resp.Sizing, resp.Warning)
@@ -99,6 +102,9 @@ func (f *WorkFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	if err != nil {
 		return err
 	}
+	if err := f.checkReadOnly(ctx, cmd, c, &job); err != nil {
+		return err
+	}
 	req := api.SetScheduleRequest{
 		Submission: job, Cron: f.Recurring.cron, TimeZone: f.Recurring.timeZone, After: f.Recurring.after,
 	}
@@ -119,6 +125,9 @@ func (f *WorkFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	}
 	PrintLeadersNotes(cmd, notice, resp.Warning)
 	printScheduled(safetext.NewWriter(s.Err), v)
+	if job.ReadOnlyDir {
+		cmd.PrintErrln(readOnlyNotice)
+	}
 	if v.Updated {
 		printChanges(s.Err, before, scheduleSettings(ctx, c, v.Name))
 	}

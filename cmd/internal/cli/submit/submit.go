@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/codescan"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/dirid"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 )
@@ -49,8 +51,9 @@ const submitHelp = `Run a command on the cluster and print the job's ID. To run 
 use "hearth spark submit" instead.
 
 The command is executed directly, without a shell, in the current directory.
-Workers that lack it are skipped, and the job fails if none has it. From a laptop,
-send the directory with --project ., or use an empty one with --private-dir.
+Workers that lack it, or have another directory of that path, are skipped, and the
+job fails if none has it. From a laptop, send the directory with --project ., or
+use an empty one with --scratch.
 
 By default, submit returns once the job is placed, and periodically prints why it
 is waiting. With --wait it behaves like "hearth wait", and --follow also prints
@@ -151,7 +154,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.Secrets, "secret", nil, secretUsage)
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
 	fs.BoolVar(&f.privateDir, "private-dir", false,
-		"run each executor in a new directory on its worker (implied by --file and --project)")
+		"the same as --scratch")
 	fs.StringArrayVar(&f.files, "file", nil,
 		"local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
 	fs.StringArrayVar(&f.artifacts, "artifact", nil,
@@ -165,7 +168,7 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
 	cmdutil.GroupFlags(cmd, "File and environment flags",
-		"env", "env-file", "unset-env", "secret", "file", "chdir", "private-dir",
+		"env", "env-file", "unset-env", "secret", "file", "chdir", "scratch", "private-dir",
 		"project", "include", "exclude", "requirements", "python")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
@@ -185,6 +188,9 @@ func (f *submitFlags) spec(
 	spec, err := jobspec.Build(f.request(fs, s, argv, &ps), jobspec.AsFlag)
 	ps.Add(err)
 	ps.Add(checkUTF8(spec.Command))
+	if f.chdir == "" && spec.Command.Dir != "" {
+		f.identifyDir(&spec)
+	}
 	HintSecrets(s, spec.Command.Env, nil)
 
 	ps.Add(f.Local.addFlags(f.files))
@@ -200,14 +206,23 @@ func (f *submitFlags) spec(
 	return spec, nil
 }
 
+// identifyDir makes workers refuse a directory that only has the path of the current one. A schedule that starts
+// through a symbolic link, such as "current", is exempt, because its owner may point that link elsewhere.
+func (f *submitFlags) identifyDir(spec *model.JobSpec) {
+	resolved, _ := filepath.EvalSymlinks(spec.Command.Dir)
+	if f.Recurring.Scheduled() && resolved != spec.Command.Dir {
+		return
+	}
+	if inode := dirid.Inode(spec.Command.Dir); inode != 0 {
+		spec.DirInode, spec.DirSeenAt = inode, time.Now().Unix()
+	}
+}
+
 // checkOwnFlags checks the flags that have no field in a jobspec.Request.
 func (f *submitFlags) checkOwnFlags(ps *Problems) {
 	f.deployMode = model.ParseChoice(f.deployMode, deployClient, DeployCluster)
 	if f.deployMode == deployClient && len(f.artifacts) > 0 {
 		ps.Add(errors.New("--artifact: requires --deploy-mode cluster"))
-	}
-	if f.deployMode == DeployCluster && f.privateDir {
-		ps.Add(errors.New("--private-dir: does not apply to a job in cluster mode; remove it"))
 	}
 	if f.service && f.Recurring.Scheduled() {
 		ps.Add(errors.New("--schedule does not apply to a service, which never finishes; remove it or --service"))
@@ -255,6 +270,9 @@ func (f *submitFlags) request(fs *pflag.FlagSet, s cmdutil.Streams, argv []strin
 	ps.Add(WrapFlag("--secret", err))
 	in.Chdir, err = f.workingDir()
 	ps.Add(err)
+	if f.privateDir || fs.Changed("scratch") || f.Recurring.Scheduled() {
+		in.Scratch = new(f.scratch || f.privateDir)
+	}
 
 	var place model.Placing
 	var resources map[string]int
@@ -278,7 +296,7 @@ func (f *submitFlags) workingDir() (string, error) {
 	case f.chdir != "":
 		dir, err := filepath.Abs(f.chdir)
 		return dir, WrapFlag("--chdir", err)
-	case f.privateDir, len(f.files) > 0, f.Python.project != "", f.deployMode == DeployCluster:
+	case f.scratch, f.privateDir, len(f.files) > 0, f.Python.project != "", f.deployMode == DeployCluster:
 		return "", nil
 	}
 	dir, err := os.Getwd()

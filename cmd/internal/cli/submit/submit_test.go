@@ -142,7 +142,7 @@ func TestSubmit_ClusterMode(t *testing.T) {
 			Command:   model.Command{Argv: []string{"./driver", "x"}, Env: []string{"A=b"}},
 			Artifacts: []model.Artifact{{URL: "https://example.org/driver", SHA256: digest, Name: "driver", Executable: true}},
 			Require:   map[string]string{"zone": "a"}, Disconnect: model.DisconnectSingleton,
-			MaxRuntimeMs: (48 * time.Hour).Milliseconds(), RetryDelayMs: (24 * time.Hour).Milliseconds(),
+			MaxRuntimeMs: (48 * time.Hour).Milliseconds(), RetryDelayMs: (24 * time.Hour).Milliseconds(), ReadOnlyDir: true,
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

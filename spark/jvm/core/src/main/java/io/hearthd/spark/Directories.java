@@ -22,7 +22,15 @@ public final class Directories {
 
   private Directories() {}
 
-  /** Reports whether the user has chosen the working directory, which then outlasts the job. */
+  /**
+   * Reports whether the working directory is PROJECT and read-only. The worker starts such a
+   * process like one with --chdir, so hasChdir is true as well.
+   */
+  public static boolean isReadOnly() {
+    return System.getenv("HEARTH_DIR_READ_ONLY") != null;
+  }
+
+  /** Reports whether the working directory is not OWN, but the user's or a read-only one. */
   public static boolean hasChdir() {
     return NAMED_BY_WORKER != null;
   }

@@ -187,7 +187,8 @@ public final class Differences extends SparkListener implements DriverPlugin {
     }
     String catalog = context.conf().get("spark.sql.catalogImplementation", "in-memory");
     File embedded = new File(System.getProperty(SqlFile.DERBY_HOME, "."), "metastore_db");
-    if (catalog.equals("in-memory") || (embedded.exists() && !Directories.hasChdir())) {
+    boolean lasts = Directories.hasChdir() && !Directories.isReadOnly();
+    if (catalog.equals("in-memory") || (embedded.exists() && !lasts)) {
       warn(
           "the program has saved a table in a catalog that ends with this job, so no other job or"
               + " notebook will find it; for lasting tables, see"

@@ -30,7 +30,7 @@ public final class Driver {
     Properties properties = load(args[1]);
     SentFiles.takeMisread(properties);
     SentFiles.locate(properties);
-    if (Directories.hasChdir()) {
+    if (Directories.hasChdir() && !Directories.isReadOnly()) {
       recordWorkingDirectory();
     }
     String[] submitArgs = withProperties(properties, Arrays.asList(args).subList(2, args.length));

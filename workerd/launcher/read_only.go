@@ -1,0 +1,135 @@
+//go:build linux
+
+package launcher
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/internal/projectzip"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/supervisor"
+)
+
+// The logs and Hearth's records need a writable directory, so the read-only copy of a job's files is a subdirectory
+// of the process's own (ADR 0046). With model.ProcessSpec.ReadOnlyDir, the copy is the working directory, and has all
+// that was sent. For Spark with --chdir, it has only the project.
+
+const unenforcedWarning = "this job's directory should be read-only, but it runs as root on a worker that cannot " +
+	"mount; what it writes there is lost to its next run (run the worker as another user, or with CAP_SYS_ADMIN)"
+
+func hasCopy(lr *wire.LaunchRequest) bool {
+	sparkWithChdir := lr.Spec.UsesSpark() && lr.Spec.Command.Dir != "" && hasProject(lr)
+	return lr.Spec.ReadOnlyDir || sparkWithChdir
+}
+
+func copyIn(own string) string { return filepath.Join(own, projectzip.SparkAlias) }
+
+// CreateCopy creates the directory of the read-only copy, if the process has one, and moves the sent files there. It
+// must follow PlaceArtifacts.
+func CreateCopy(lr *wire.LaunchRequest, req *supervisor.StartRequest) error {
+	if !hasCopy(lr) {
+		return nil
+	}
+	root, err := os.OpenRoot(filepath.Dir(req.Stdout))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	if err := root.Mkdir(projectzip.SparkAlias, 0o700); err != nil {
+		return err
+	}
+	for _, name := range filesOfCopy(&lr.Spec) {
+		moved := filepath.Join(projectzip.SparkAlias, name)
+		if err := errors.Join(root.MkdirAll(filepath.Dir(moved), 0o700), root.Rename(name, moved)); err != nil {
+			return fmt.Errorf("move %s into the read-only directory: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// filesOfCopy returns the sent files that belong into the copy.
+func filesOfCopy(spec *wire.LaunchSpec) (names []string) {
+	ofFilesFlag := sparkconf.SentFiles(&spec.ProcessSpec)
+	for _, f := range spec.Files {
+		isOfProject := f.IsKeytab() && !slices.Contains(ofFilesFlag, f.Name) // see returnKeytabs
+		if spec.ReadOnlyDir || isOfProject {
+			names = append(names, f.Name)
+		}
+	}
+	if spec.ReadOnlyDir {
+		for _, x := range spec.Artifacts {
+			names = append(names, x.Name)
+		}
+	}
+	// A driver may have to replace an archive with a directory of the same name.
+	archives := sparkconf.FetchedNames(spec.SparkProperties[sparkconf.Archives])
+	return slices.DeleteFunc(names, func(name string) bool {
+		return strings.HasPrefix(name, ".hearth-") || slices.Contains(archives, name)
+	})
+}
+
+// SealCopy makes the copy, if there is one, read-only. It must follow ExtractProject, and precede Assign. Permissions
+// do not bind root, so it also asks for a mount, or warns in the job's log if info rules that out.
+func SealCopy(lr *wire.LaunchRequest, info supervisor.Info, req *supervisor.StartRequest) error {
+	if !hasCopy(lr) {
+		return nil
+	}
+	own := filepath.Dir(req.Stdout)
+	if err := errors.Join(linkFetched(lr, own), removeWriteAccess(copyIn(own))); err != nil {
+		return fmt.Errorf("make the job's files read-only: %w", err)
+	}
+	switch {
+	case req.RunAs != nil || os.Geteuid() != 0:
+	case info.ReadOnlyMounts:
+		req.ReadOnly = copyIn(own)
+	case lr.Spec.ReadOnlyDir:
+		req.Header += warningLine(unenforcedWarning)
+	}
+	return nil
+}
+
+// linkFetched lets a Spark process open by a relative path what it will download or unpack. A file that is already
+// in the copy keeps its name.
+func linkFetched(lr *wire.LaunchRequest, own string) error {
+	if !lr.Spec.ReadOnlyDir {
+		return nil
+	}
+	root, err := os.OpenRoot(copyIn(own))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	lists, target := sparkconf.FetchedLists(), filepath.Join(own, launch.DownloadsDir)
+	if lr.Spec.Kind == model.KindDriver {
+		lists, target = []string{sparkconf.Archives}, own
+	}
+	for _, list := range lists {
+		for _, name := range sparkconf.FetchedNames(lr.Spec.SparkProperties[list]) {
+			if err := root.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+				return err
+			}
+			if err := root.Symlink(filepath.Join(target, name), name); err != nil && !errors.Is(err, fs.ErrExist) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func removeWriteAccess(dir string) error {
+	return filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil || info.Mode()&fs.ModeSymlink != 0 {
+			return err
+		}
+		return os.Chmod(path, info.Mode()&^0o222)
+	})
+}
