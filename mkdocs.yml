@@ -56,6 +56,7 @@ nav:
           - Notebooks: users/notebooks.md
           - SQL files: users/sql.md
           - Projects: users/projects.md
+          - "Where a job runs, and what it keeps": users/directories.md
           - Python libraries: users/python-libraries.md
           - S3, HDFS, Hive and Delta Lake: users/storage.md
           - Kerberos: users/kerberos.md
