@@ -46,7 +46,7 @@ func TestSparkDeployment_Chdir(t *testing.T) {
 		const submit = `hearth spark submit --chdir "$dir" `
 
 		t.Run("clone", func(t *testing.T) {
-			schedule := e2e.DocBlocks(t, e2e.RepoPath("docs/users/projects.md"), "## Keep files in a shared directory", "sh")[1]
+			schedule := e2e.DocBlocks(t, e2e.RepoPath("docs/users/directories.md"), "## Keep files in a shared directory", "sh")[1]
 			schedule = strings.NewReplacer("/shared/shop", `"$dir"`, "@daily", "@yearly --files sent.txt,a,b.txt "+
 				"--py-files library.py --archives p.tgz#packed").Replace(strings.TrimSpace(schedule))
 			const run = "\nhearth schedule run --follow nightly\n"
