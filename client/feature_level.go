@@ -13,12 +13,18 @@ import (
 // atMostOnceLevel is the feature level from which every master knows model.JobSpec.AtMostOnce.
 const atMostOnceLevel = 2
 
+// sparkChdirLevel is the feature level from which executors start in the directory of their driver's --chdir.
+const sparkChdirLevel = 4
+
 // checkFeatureLevel refuses a job while the leader may be of a version that silently drops AtMostOnce, or that would
 // store model.EncryptedVariables in clear. It sends no request for other jobs, nor for the AtMostOnce of a driver
 // without supervision, which runs at most once in any case.
 func (c *Client) checkFeatureLevel(ctx context.Context, spec *model.JobSpec) error {
 	if len(model.EncryptedVariables(spec.Command.Env)) > 0 {
 		return c.requireFeatureLevel(ctx, "--env-file", encryptionLevel)
+	}
+	if spec.Require[model.CapabilitySparkChdir] != "" { // an older leader would start the executors elsewhere
+		return c.requireFeatureLevel(ctx, "--chdir", sparkChdirLevel)
 	}
 	neverRestarts := spec.IsDriver() && !spec.Supervise
 	if !spec.AtMostOnce || neverRestarts {

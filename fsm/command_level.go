@@ -32,7 +32,7 @@ func minLevel(c *replogv1.Command) uint32 {
 	if raise := c.GetRaiseFeatureLevel(); raise != nil {
 		return max(raise.GetLevel(), 1) - 1 // no level is skipped
 	}
-	if c.GetCheckpoint() != nil || hasSparkChdir(carriedSpec(c)) || hasDirRules(carriedSpec(c)) {
+	if c.GetCheckpoint() != nil || hasDirRules(carriedSpec(c)) {
 		return FeatureLevel4
 	}
 	if needsLevel3(c) {
@@ -71,8 +71,10 @@ func carriedSpec(c *replogv1.Command) *replogv1.JobSpec {
 }
 
 // checkLevel rejects a command that needs a higher feature level than the cluster has.
-func checkLevel(c *replogv1.Command, have uint32) Result {
-	if need := minLevel(c); need > have {
+func checkLevel(c *replogv1.Command, have uint32) Result { return requireLevel(minLevel(c), have) }
+
+func requireLevel(need, have uint32) Result {
+	if need > have {
 		return reject(model.RejectFeatureLevel,
 			"this request needs feature level %d, but the cluster is at level %d; "+
 				"upgrade all masters, then run `hearth operator upgrade finalize`", need, have)
@@ -82,7 +84,13 @@ func checkLevel(c *replogv1.Command, have uint32) Result {
 
 // CheckLevel returns a *model.RejectedError if c needs a higher feature level than the cluster has.
 // Such a command must not be appended to the log, because it would stop older masters.
-func (v *View) CheckLevel(c *replogv1.Command) error { return checkLevel(c, v.FeatureLevel()).Err() }
+func (v *View) CheckLevel(c *replogv1.Command) error {
+	need := minLevel(c)
+	if hasSparkChdir(carriedSpec(c)) { // not in minLevel, because an older leader commits a label that it does not know
+		need = max(need, FeatureLevel4)
+	}
+	return requireLevel(need, v.FeatureLevel()).Err()
+}
 
 // checkSupported returns an error for a feature level that this version cannot apply.
 func checkSupported(level uint32) error {

@@ -53,9 +53,11 @@ func hasSparkChdir(spec *replogv1.JobSpec) bool {
 	})
 }
 
-// inheritSparkChdir makes executors start in the directory of their driver's --chdir. Only a driver of feature level 4
-// has the capability.
+// inheritSparkChdir makes executors start in the directory of their driver's --chdir.
 func (t *tx) inheritSparkChdir(spec *model.JobSpec) {
+	if t.meta.featureLevel < FeatureLevel4 {
+		return
+	}
 	if d, ok := t.sparkDriverOf(spec); ok && d.Spec.Require[model.CapabilitySparkChdir] != "" {
 		spec.Command.Dir = d.Spec.Command.Dir
 		spec.Require = model.WithCapability(spec.Require, model.CapabilitySparkChdir)

@@ -225,9 +225,11 @@ func TestSpark_ExecutorsInheritOnlyTheDirectoryOfLevel4(t *testing.T) {
 		if hasCapability {
 			driver.Require = model.WithCapability(nil, model.CapabilitySparkChdir)
 		}
-		if got := minLevel(submitDriver(driver)); (got == FeatureLevel4) != hasCapability {
-			t.Errorf("requiring %v: got level %d, want level 4: %t", driver.Require, got, hasCapability)
+		early := newWorld(t)
+		if err := early.v().CheckLevel(submitDriver(driver)); (err != nil) != hasCapability {
+			t.Errorf("proposing %v at level 1: got %v, want an error: %t", driver.Require, err, hasCapability)
 		}
+		early.must(submitDriver(driver)) // an older leader may have committed it
 		id := w.must(submitDriver(driver)).Job
 		w.launch(id, "w1")
 		spec := sparkSpec()

@@ -22,6 +22,11 @@ func sparkSpecOf(
 			"to the masters runs in the cluster; omit deploy_mode, or run spark-submit yourself")
 	}
 	app := in.GetSpark()
+	hasChdir := in.GetChdir() != "" || app.GetConf()[sparkconf.Chdir] != ""
+	if hasChdir && cluster.FeatureLevel < sparkChdirLevel { // an older leader would start the executors elsewhere
+		return model.JobSpec{}, "", model.RejectFeatureLevel.Err("chdir needs feature level 4; " +
+			"upgrade all masters, then run `hearth operator upgrade finalize`")
+	}
 	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
 		if !strings.HasPrefix(key, "spark.") {
 			return model.JobSpec{}, "", invalid("spark.conf %.64q: a name must start with spark.", key)
@@ -89,3 +94,6 @@ func sparkProperties(in *apiv1.SubmitRequest) map[string]string {
 	}
 	return props
 }
+
+// sparkChdirLevel is the feature level from which executors start in the directory of their driver's chdir.
+const sparkChdirLevel = 4
