@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -219,12 +220,17 @@ func TestSuggestProject_PrintsTheCommandThatWorks(t *testing.T) {
 		{"--project . etl.py", "No such file or directory: 'client.pem'", "--secret file:"},
 		{"--project . etl.py", "KeyError: 'URL'", "submit --env-file conf/.env --project . etl.py"},
 		{"--project . etl.py", "KeyError: 'other'", ""},
+		{"--project . etl.py --in conf/local.yml", "ValueError: no manifest", "submit --include conf/local.yml --project"},
+		{"--project . etl.py --in=./conf/local.yml", "ValueError: no manifest", "submit --include conf/local.yml --project"},
+		{"--project . etl.py in.csv local.out", "ValueError: no manifest", ""},
 		{"--project . etl.py", "No module named 'library'", "uv add"},
 	} {
 		f, _, _ := parseSpark(t, tc.line)
 		var out strings.Builder
 		cmd := &cobra.Command{}
 		cmd.SetErr(&out)
+		words := strings.Fields(tc.line)
+		cmd.Flags().Parse(append([]string{"--"}, words[slices.Index(words, "etl.py"):]...))
 		f.Python.SuggestProject(cmd, cmdutil.Streams{Args: strings.Fields("spark submit " + tc.line)}, tc.reason)
 		if got := out.String(); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
 			t.Errorf("%s, %s: got %q, want %q", tc.line, tc.reason, got, tc.want)

@@ -63,6 +63,9 @@ func (f *PythonFlags) SuggestProject(cmd *cobra.Command, s cmdutil.Streams, reas
 		return
 	}
 	entry, found := f.leftOutFor(reason)
+	if !found && !missingModule.MatchString(reason) { // a program's own error need not name the path
+		entry, found = f.ignoredAmong(cmd.Flags().Args())
+	}
 	switch {
 	case found && entry.LeftOut == project.Credentials:
 		cmd.PrintErrf("hearth: %s was not sent (%s); pass it with --secret file:VARIABLE=NAME, or with --include\n",
@@ -107,6 +110,25 @@ func (f *PythonFlags) projectWith(reason string) string {
 func hasMatch(dir, pattern string) bool {
 	matches, _ := filepath.Glob(filepath.Join(dir, pattern)) // a malformed pattern has none
 	return len(matches) > 0
+}
+
+// ignoredAmong returns the first of a program's arguments that names a path which Git ignores, and so was not sent.
+func (f *PythonFlags) ignoredAmong(args []string) (project.Entry, bool) {
+	for _, arg := range args {
+		if strings.HasPrefix(arg, "-") {
+			_, arg, _ = strings.Cut(arg, "=")
+		}
+		name, exists := f.Contents.Rules.Find(arg)
+		if !exists {
+			continue
+		}
+		entry, found := f.Contents.Listing.LeftOutAt(name)
+		if found && entry.LeftOut == project.Ignored {
+			entry.Name = name
+			return entry, true
+		}
+	}
+	return project.Entry{}, false
 }
 
 // leftOutFor returns the entry of the project that a job has missed. For a file in a directory that was left out,
