@@ -106,7 +106,8 @@ func TestSparkClusterMode_DifferencesFromALaptop(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
 		t.Setenv("TZ", "Pacific/Chatham")
-		got := c.Run(t, "spark", "submit", "--follow", writeScript(t, "job.py", `import hearth_spark
+		got := c.Run(t, "spark", "submit", "--follow", "-c", "spark.driver.defaultJavaOptions=-Dsubmitted=true "+e2e.QuickJVM,
+			writeScript(t, "job.py", `import hearth_spark
 for table in "ab":
     spark = hearth_spark.connect(conf={"spark.master": "local[1]", "spark.driver.memory": "4g"})
     spark.sql(f"create table {table} (n int) using csv")

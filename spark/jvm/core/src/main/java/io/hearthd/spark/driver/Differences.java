@@ -104,7 +104,11 @@ public final class Differences extends SparkListener implements DriverPlugin {
   private static void checkStartupProperties(SparkConf conf) {
     for (String name : STARTUP_PROPERTIES) {
       String wanted = conf.get(name, "");
-      if (!isApplied(name, wanted, System.getProperty(name, ""))) {
+      String submitted = System.getProperty(name, "");
+      if (name.equals(DRIVER_OPTIONS)) { // Spark 3 copies the default options into this property
+        submitted += " " + System.getProperty("spark.driver.defaultJavaOptions", "");
+      }
+      if (!isApplied(name, wanted, submitted)) {
         String shown = name.endsWith("Options") ? "..." : wanted;
         warn(
             String.format(
