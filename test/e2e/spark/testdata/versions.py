@@ -185,12 +185,12 @@ def check_modules() -> None:
     spark.sparkContext.setLogLevel("WARN")
     spark.udf.register("rate", lambda: rate())
     running = stream().format("noop").start()
-    write("unused.py", "RATE = 2")
     assert in_udf(rate)() == "15"
     write("rate.txt", "7")
     refused(in_udf(rate), ON_LAPTOP % "rate.txt")
     refused(lambda: stream().foreachBatch(lambda rows, _: None).start(), ON_LAPTOP % "rate.txt")
     refused(lambda: stream().format("noop").start().awaitTermination(), ON_LAPTOP % "rate.txt")
+    write("unused.py", "RATE = 2")
     assert in_udf(lambda: __import__("helpers").RATE)() == "1"
     write("helpers.py", "RATE = 2")
     refused(in_udf(lambda: __import__("helpers").RATE), ON_LAPTOP % "helpers.py")  # only the UDF's Python has it
