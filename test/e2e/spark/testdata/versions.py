@@ -191,10 +191,10 @@ def check_modules() -> None:
     refused(lambda: stream().foreachBatch(lambda rows, _: None).start(), ON_LAPTOP % "rate.txt")
     refused(lambda: stream().format("noop").start().awaitTermination(), ON_LAPTOP % "rate.txt")
     write("unused.py", "RATE = 2")
+    refused(in_udf(lambda: __import__("unused").RATE), ON_LAPTOP % "unused.py")
     assert in_udf(lambda: __import__("helpers").RATE)() == "1"
     write("helpers.py", "RATE = 2")
     refused(in_udf(lambda: __import__("helpers").RATE), ON_LAPTOP % "helpers.py")  # only the UDF's Python has it
-    refused(in_udf(lambda: __import__("unused").RATE), ON_LAPTOP % "unused.py")
     sys.path.append(os.getcwd())
     __import__("helpers")
     for action in (
