@@ -27,7 +27,7 @@ func TestCapabilities_FollowTheSupervisor(t *testing.T) {
 	a.launcher = &launcher.Launcher{Environ: []string{"TZ=:asia/tokyo"}}
 	want := map[string]string{
 		"zone": "a", model.CapabilityOwnerAccount: "true", model.CapabilityMemoryLimit: "true", model.TimeZoneLabel: "Asia/Tokyo",
-		model.CapabilityEncryptedValues: "true", model.CapabilitySparkChdir: "true",
+		model.CapabilityEncryptedValues: "true", model.CapabilitySparkChdir: "true", model.CapabilityReadOnlyDir: "true",
 	}
 	for _, info := range []supervisor.Info{{MemoryLimits: true}, {}} {
 		a.offerCapabilities(info)
