@@ -21,7 +21,12 @@ type SetScheduleRequest struct {
 	// After takes the place of Cron and TimeZone. It names a schedule of the caller, after each success of which this
 	// one runs for the same due time.
 	After string
+	// AlsoAfter names further schedules that must have succeeded for that due time.
+	AlsoAfter []string
 }
+
+// JoinLevel is the feature level that SetScheduleRequest.AlsoAfter needs.
+const JoinLevel = 4
 
 // SetScheduleResponse describes the schedule after the change.
 type SetScheduleResponse struct {
@@ -123,8 +128,21 @@ type ScheduleView struct {
 	TimeZone   string     `json:"time_zone"`
 	Paused     bool       `json:"paused"`
 	Notify     string     `json:"notify"`
-	// After names the predecessor of a later step of a chain. Cron and TimeZone are then those of the first step.
-	After string `json:"after"`
+	// Predecessors names the schedules after which a later step of a pipeline runs, and After is the first of them.
+	// Cron and TimeZone are then that one's.
+	After        string   `json:"after"`
+	Predecessors []string `json:"predecessors"`
+	// Daily is set if the schedule is due at most once a day, so that the label of a due time is its date.
+	Daily bool `json:"daily"`
+	// Latest and Trouble are the results of model.NamedJob.Standing, or nil.
+	Latest  *DueView `json:"latest,omitempty"`
+	Trouble *DueView `json:"trouble,omitempty"`
+	// FailedCount counts the due times that have failed, and have not succeeded since. Failed has the labels of the
+	// oldest, and then of the latest ones, at most MaxListedRuns in all.
+	Failed      []string `json:"failed"`
+	FailedCount int      `json:"failed_count"`
+	// StoppedBackfills holds the backfills that have stopped, until they are continued or dismissed.
+	StoppedBackfills []BackfillView `json:"stopped_backfills"`
 	// Queued holds the due times that wait for the present run to end.
 	Queued []string `json:"queued"`
 	// Backfill is the latest backfill, if any.
@@ -153,6 +171,8 @@ type RunView struct {
 	// StoppedBy and StoppedByRun are as in model.Run.
 	StoppedBy    string      `json:"stopped_by"`
 	StoppedByRun model.JobID `json:"stopped_by_run"`
+	// Due is the label of DueAt. It is empty for a run that belongs to no due time.
+	Due string `json:"due"`
 	// DueAt is the first of DueCount due times, and LastDueAt the last. If a user has started the run, DueCount is 0
 	// and LastDueAt is empty. DueAt is then the run's scheduled time, which a one-off job lacks.
 	DueAt       string `json:"due_at"`
@@ -166,10 +186,14 @@ type RunView struct {
 
 // RunResponse identifies the job that a rerun, or a run of a schedule, has started. A backfill has no ID.
 type RunResponse struct {
-	ID      model.JobID `json:"id"`
-	Index   uint64      `json:"-"`
-	Sizing  string      `json:"-"` // as in SubmitJobResponse
-	Warning string      `json:"-"` // as in SubmitJobResponse
+	ID model.JobID `json:"id"`
+	// Plan is set for a backfill and for a dry run.
+	Plan *RunPlan `json:"plan,omitempty"`
+	// OldCode is set for a rerun whose schedule has another submission by now.
+	OldCode bool   `json:"-"`
+	Index   uint64 `json:"-"`
+	Sizing  string `json:"-"` // as in SubmitJobResponse
+	Warning string `json:"-"` // as in SubmitJobResponse
 }
 
 // SubmissionRequest selects either a job or a schedule.

@@ -17,6 +17,11 @@ func (c *Client) SetSchedule(ctx context.Context, req api.SetScheduleRequest) (a
 	if err := c.checkFeatureLevel(ctx, &req.Submission); err != nil {
 		return api.SetScheduleResponse{}, err
 	}
+	if len(req.AlsoAfter) > 0 {
+		if err := c.requireFeatureLevel(ctx, "a second --after", api.JoinLevel); err != nil {
+			return api.SetScheduleResponse{}, err
+		}
+	}
 	out, err := write(ctx, c, "schedule "+req.Submission.Name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.SetScheduleResponse, error) {
 			return m.SetSchedule(ctx, info, req)
@@ -28,8 +33,8 @@ func (c *Client) SetSchedule(ctx context.Context, req api.SetScheduleRequest) (a
 	return out, err
 }
 
-// ChangeSchedule pauses, resumes or deletes a schedule. An active run continues. The error wraps
-// model.ErrNotFound if there is no such schedule.
+// ChangeSchedule pauses, resumes or deletes a schedule, or stops or dismisses its backfill. An active run continues.
+// The error wraps model.ErrNotFound if there is no such schedule.
 func (c *Client) ChangeSchedule(ctx context.Context, ref api.ScheduleRef, action model.ScheduleAction) error {
 	return c.mutate(ctx, string(action)+" schedule "+ref.Name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {

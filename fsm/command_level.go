@@ -35,6 +35,9 @@ func minLevel(c *replogv1.Command) uint32 {
 	if c.GetCheckpoint() != nil || hasDirRules(carriedSpec(c)) {
 		return FeatureLevel4
 	}
+	if needsDueRecords(c) {
+		return FeatureLevel4
+	}
 	if needsLevel3(c) {
 		return FeatureLevel3
 	}
@@ -47,6 +50,18 @@ func minLevel(c *replogv1.Command) uint32 {
 		return FeatureLevel2
 	}
 	return BaseFeatureLevel
+}
+
+// needsDueRecords reports whether a command on a schedule has a field or an action of feature level 4.
+func needsDueRecords(c *replogv1.Command) bool {
+	set, change, run := c.GetSetSchedule(), c.GetChangeSchedule(), c.GetRunSchedule()
+	passed := cmp.Or(set.GetAdvance(), change.GetAdvance(), run.GetAdvance()).GetPassed()
+	backfill, action := run.GetBackfill(), model.ScheduleAction(change.GetAction())
+	period := cmp.Or(passed.GetPeriod(), run.GetPeriod(), c.GetRerun().GetPeriod(),
+		backfill.GetFirst(), backfill.GetLast())
+	changesBackfill := action == model.ScheduleStopBackfill || action == model.ScheduleDismissBackfill
+	hasTimes := set.GetTimes() != nil || len(set.GetAlsoAfter()) > 0
+	return period != nil || hasTimes || changesBackfill || backfill.GetMissing()
 }
 
 func needsLevel3(c *replogv1.Command) bool {
@@ -108,6 +123,9 @@ func (t *tx) raiseFeatureLevel(p *replogv1.RaiseFeatureLevel) Result {
 	t.meta.featureLevel = p.GetLevel()
 	if p.GetLevel() == FeatureLevel2 {
 		t.upgradeToLevel2()
+	}
+	if p.GetLevel() == FeatureLevel4 {
+		t.convertSchedules()
 	}
 	t.changedOnce(ChangeCluster)
 	return Result{}

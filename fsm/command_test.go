@@ -54,6 +54,10 @@ func TestCommands_Complete(t *testing.T) {
 				proto.Merge(whole, later)
 				checkGolden(t, name+"-level3", later)
 			}
+			if later, ok := level4ScheduleSamples()[name]; ok {
+				proto.Merge(whole, later)
+				checkGolden(t, name+"-level4", later)
+			}
 			checkAllSet(t, whole.ProtoReflect().Get(fd).Message())
 			checkGolden(t, name, sample)
 			checkSeed(t, name, sample)

@@ -25,6 +25,14 @@ func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	if res, ok := t.checkStoredSecrets(key, s); !ok {
 		return res
 	}
+	var period model.Period
+	if j, ok := t.findSchedule(key); ok && j.Schedule.Record != nil {
+		period = periodOfUserRun(j.Schedule, p.GetPeriod(), stored.ScheduledTime)
+		run := userRun{scheduledTime: stored.ScheduledTime, key: period.Key, only: p.GetOnly(), rerun: true}
+		if res := t.checkUserRun(j, run); res.Rejection != model.RejectNone {
+			return res
+		}
+	}
 	s.PythonLock, s.ScheduledTime = "", stored.ScheduledTime
 	if s.Python.Equal(stored.Python) { // the cluster's default requirements may have changed
 		s.PythonLock = stored.PythonLock
@@ -32,7 +40,7 @@ func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
 	res = t.submitAs(key, model.CredentialRerun, s, p.GetToken())
 	if res.Rejection == model.RejectNone {
 		if s.ScheduledTime != "" && t.meta.featureLevel >= FeatureLevel3 {
-			t.markRun(key, res.Job, true, p.GetOnly())
+			t.markRun(key, res.Job, period, true, p.GetOnly())
 		}
 		t.auditLine(c, "rerun "+string(id), string(res.Job))
 	}
@@ -78,7 +86,7 @@ func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) Result {
 	j, scheduled := t.findSchedule(key)
 	switch {
 	case len(active) == 0 && scheduled:
-		return t.checkAdjacent(j, s.ScheduledTime)
+		return t.checkUserRun(j, userRun{scheduledTime: s.ScheduledTime}) // from level 4 on, rerun has the key
 	case len(active) == 0:
 	case scheduled:
 		return reject(model.RejectJobActive, "%q has a schedule, whose runs never overlap, and %s is active or "+
@@ -103,4 +111,15 @@ func (v *View) Applied(c *replogv1.Command) bool {
 func (v *View) CheckRerun(c *replogv1.Command, id model.JobID) (model.JobKey, model.JobSpec, error) {
 	key, s, res := v.readOnly().admitRerun(c, id)
 	return key, s, res.Err()
+}
+
+// HasOtherCode reports whether a job's submission differs from the one that its schedule has now, if it has one.
+func (v *View) HasOtherCode(key model.JobKey, s model.JobSpec) bool {
+	j, ok := v.NamedJob(key)
+	if !ok || j.Schedule == nil || s.ScheduledTime == "" {
+		return false
+	}
+	current, err := codec.DecodeSubmission(j.Schedule.Submission)
+	current.TimeZone = s.TimeZone // each run gets the schedule's
+	return err == nil && !sameWork(current, s)
 }

@@ -1,17 +1,14 @@
 package fsm
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// This file links schedules to chains, and passes the outcome of a run on to the later steps. The command that ends a
-// run also queues its successors or records why they do not run, so no leader keeps anything in between.
-
-// causeEarlierStep is the Run.Cause of a due time for which an earlier step has not succeeded.
-const causeEarlierStep model.Rejection = "EARLIER_STEP"
+// This file links schedules to pipelines. The records that its functions return are not writable.
 
 // step looks up another schedule of j's owner.
 func (t *tx) step(j *model.NamedJob, name string) (*model.NamedJob, bool) {
@@ -20,43 +17,92 @@ func (t *tx) step(j *model.NamedJob, name string) (*model.NamedJob, bool) {
 	return t.findSchedule(key)
 }
 
-// earlierSteps returns the predecessors of a schedule, the nearest first.
-func (t *tx) earlierSteps(j *model.NamedJob) (steps []*model.NamedJob) {
-	// The bound only protects the check of a corrupt snapshot.
-	for j.Schedule.After != "" && len(steps) <= maxSchedulesPerUser {
-		before, ok := t.step(j, j.Schedule.After)
-		if !ok {
-			break
-		}
-		j, steps = before, append(steps, before)
-	}
-	return steps
-}
-
-// laterSteps returns all schedules that run after j, each before its own successors. The records are not writable.
-func (t *tx) laterSteps(j *model.NamedJob) (steps []*model.NamedJob) {
-	for _, name := range j.Schedule.Successors {
-		if next, ok := t.step(j, name); ok {
-			steps = append(append(steps, next), t.laterSteps(next)...)
+// steps looks up several schedules of j's owner.
+func (t *tx) steps(j *model.NamedJob, names []string) (steps []*model.NamedJob) {
+	for _, name := range names {
+		if step, ok := t.step(j, name); ok {
+			steps = append(steps, step)
 		}
 	}
 	return steps
 }
 
-// FirstStep returns the schedule whose cron expression starts j's chain. That is j, unless it has a predecessor.
+// links returns the links between the schedules of j's owner.
+func (t *tx) links(j *model.NamedJob) (predecessors, successors model.Links) {
+	schedule := func(name string) *model.Schedule {
+		if step, ok := t.step(j, name); ok {
+			return step.Schedule
+		}
+		return &model.Schedule{} // only in a corrupt snapshot
+	}
+	return func(name string) []string { return schedule(name).Predecessors() },
+		func(name string) []string { return schedule(name).Successors }
+}
+
+// withEarlierSteps returns some schedules of j's owner, and all that they run after, each before its predecessors.
+func (t *tx) withEarlierSteps(j *model.NamedJob, names []string) []*model.NamedJob {
+	predecessors, _ := t.links(j)
+	return t.steps(j, model.Reachable(names, predecessors))
+}
+
+// earlierSteps returns all schedules that j runs after, each before its own predecessors.
+func (t *tx) earlierSteps(j *model.NamedJob) []*model.NamedJob {
+	return t.withEarlierSteps(j, j.Schedule.Predecessors())
+}
+
+// laterSteps returns all schedules that run after j, each before its own successors.
+func (t *tx) laterSteps(j *model.NamedJob) []*model.NamedJob {
+	_, successors := t.links(j)
+	return t.steps(j, model.Reachable(j.Schedule.Successors, successors))
+}
+
+// pipeline returns all steps of j's pipeline, each after its predecessors.
+func (t *tx) pipeline(j *model.NamedJob) []*model.NamedJob {
+	predecessors, successors := t.links(j)
+	return t.steps(j, model.PipelineOf(j.Key.Name, predecessors, successors))
+}
+
+// FirstStep returns the schedule whose cron expression j has. That is j, unless it has a predecessor.
 func (v *View) FirstStep(j *model.NamedJob) *model.NamedJob {
-	if j.Schedule.After == "" {
-		return j
+	for j.Schedule.After != "" {
+		key := j.Key
+		key.Name = j.Schedule.After
+		j, _ = v.NamedJob(key)
 	}
-	steps := append([]*model.NamedJob{j}, v.EarlierSteps(j)...)
-	return steps[len(steps)-1]
+	return j
 }
 
-// EarlierSteps returns the predecessors of a schedule, the nearest first.
-func (v *View) EarlierSteps(j *model.NamedJob) []*model.NamedJob { return v.readOnly().earlierSteps(j) }
+// Pipeline returns all steps of j's pipeline, each after its predecessors.
+func (v *View) Pipeline(j *model.NamedJob) []*model.NamedJob { return v.readOnly().pipeline(j) }
 
-// LaterSteps returns all schedules that run after j, each before its own successors.
-func (v *View) LaterSteps(j *model.NamedJob) []*model.NamedJob { return v.readOnly().laterSteps(j) }
+// Predecessors returns the schedules that j names with --after.
+func (v *View) Predecessors(j *model.NamedJob) []*model.NamedJob {
+	return v.readOnly().steps(j, j.Schedule.Predecessors())
+}
+
+// predecessorsIn returns the predecessors that a command names.
+func predecessorsIn(p *replogv1.SetSchedule) []string {
+	return (&model.Schedule{After: p.GetAfter(), AlsoAfter: p.GetAlsoAfter()}).Predecessors()
+}
+
+// checkPredecessors returns the first of the schedules after which the one with key is to run.
+func (t *tx) checkPredecessors(key model.JobKey, after []string) (first *model.NamedJob, _ Result, _ bool) {
+	if len(after) > model.MaxPredecessors {
+		return nil, reject(model.RejectInvalid, "%s has %d predecessors, and the limit is %d: join some of them in "+
+			"a step of their own", key.Name, len(after), model.MaxPredecessors), false
+	}
+	for i, name := range after {
+		before, res, ok := t.checkPredecessor(key, name)
+		if !ok {
+			return nil, res, false
+		}
+		if slices.Contains(after[:i], name) {
+			return nil, reject(model.RejectInvalid, "--after names %s twice", name), false
+		}
+		first = cmp.Or(first, before)
+	}
+	return first, Result{}, true
+}
 
 // checkPredecessor returns the schedule after which the one with key is to run.
 func (t *tx) checkPredecessor(key model.JobKey, after string) (*model.NamedJob, Result, bool) {
@@ -75,16 +121,13 @@ func (t *tx) checkPredecessor(key model.JobKey, after string) (*model.NamedJob, 
 	return before, Result{}, true
 }
 
-// checkMove refuses to give a schedule another predecessor, or none, while a due time is on its way through its old or
+// checkMove refuses to give a schedule other predecessors, or none, while a due time is on its way through its old or
 // its new earlier steps. That time would reach the schedule twice, or never.
-func (t *tx) checkMove(j *model.NamedJob, after string) (Result, bool) {
-	if j.Schedule.After == after {
+func (t *tx) checkMove(j *model.NamedJob, after []string) (Result, bool) {
+	if slices.Equal(slices.Sorted(slices.Values(j.Schedule.Predecessors())), slices.Sorted(slices.Values(after))) {
 		return Result{}, true
 	}
-	earlier := t.earlierSteps(j)
-	if before, ok := t.step(j, after); ok {
-		earlier = append(append(earlier, before), t.earlierSteps(before)...)
-	}
+	earlier := append(t.earlierSteps(j), t.withEarlierSteps(j, after)...)
 	inFlight := func(r model.Run) bool { return r.State == model.RunActive && r.ScheduledTime != "" && !r.Only }
 	for _, step := range earlier {
 		if len(step.Schedule.Queued) > 0 || slices.ContainsFunc(step.Runs, inFlight) {
@@ -96,185 +139,77 @@ func (t *tx) checkMove(j *model.NamedJob, after string) (Result, bool) {
 	return Result{}, true
 }
 
-// link gives a writable schedule its predecessor, or none, and passes its times on to the later steps.
-func (t *tx) link(j *model.NamedJob, after string) {
+// link gives a writable schedule its predecessors, or none.
+func (t *tx) link(j *model.NamedJob, after []string) {
 	s := j.Schedule
-	if s.After != after {
-		t.unlink(j)
-		s.After = after
-		if before, ok := t.step(j, after); ok {
-			own := t.editNamedJob(before.Key).Schedule
-			own.Successors = append(own.Successors, j.Key.Name)
-			slices.Sort(own.Successors)
-		}
+	if slices.Equal(s.Predecessors(), after) {
+		return
 	}
-	for _, step := range t.laterSteps(j) {
-		if step.Schedule.Cron != s.Cron || step.Schedule.TimeZone != s.TimeZone {
-			own := t.editNamedJob(step.Key).Schedule
-			own.Cron, own.TimeZone = s.Cron, s.TimeZone
-		}
+	t.unlink(j)
+	s.After, s.AlsoAfter = "", nil
+	if len(after) > 0 {
+		s.After, s.AlsoAfter = after[0], append(s.AlsoAfter, after[1:]...)
+	}
+	for _, name := range after {
+		own := t.editStep(j, name).Schedule
+		own.Successors = append(own.Successors, j.Key.Name)
+		slices.Sort(own.Successors)
 	}
 }
 
-// unlink removes a schedule from the successors of its predecessor.
+// editStep returns the writable record of another schedule of j's owner, which must exist.
+func (t *tx) editStep(j *model.NamedJob, name string) *model.NamedJob {
+	key := j.Key
+	key.Name = name
+	return t.editNamedJob(key)
+}
+
+// unlink removes a schedule from the successors of its predecessors.
 func (t *tx) unlink(j *model.NamedJob) {
-	if before, ok := t.step(j, j.Schedule.After); ok {
-		own := t.editNamedJob(before.Key).Schedule
+	for _, before := range j.Schedule.Predecessors() {
+		own := t.editStep(j, before).Schedule
 		own.Successors = slices.DeleteFunc(own.Successors, func(name string) bool { return name == j.Key.Name })
 	}
 }
 
-// runsFor reports whether a schedule has an active run for a due time.
-func runsFor(j *model.NamedJob, wall int64) bool {
-	isActive := func(r model.Run) bool { return r.State == model.RunActive && r.DueWall() == wall }
-	return wall != 0 && slices.ContainsFunc(j.Runs, isActive)
-}
-
-// adjacentRunning returns the name of j's predecessor or of a successor that has an active run for a due time, or "".
-// j must not start for that time, because one of the two runs would read what the other is still writing.
-func (t *tx) adjacentRunning(j *model.NamedJob, wall int64) string {
-	for _, name := range append([]string{j.Schedule.After}, j.Schedule.Successors...) {
-		if step, ok := t.step(j, name); ok && runsFor(step, wall) {
-			return name
-		}
-	}
-	return ""
-}
-
-// checkAdjacent applies adjacentRunning to a run that a user starts.
-func (t *tx) checkAdjacent(j *model.NamedJob, scheduledTime string) Result {
-	step := t.adjacentRunning(j, model.Run{ScheduledTime: scheduledTime}.DueWall())
-	if step == "" {
-		return Result{}
-	}
-	return reject(model.RejectJobActive, "%s has an active run for %s, and one of %[1]s and %[3]s reads the other's "+
-		"output: wait for that run, or stop it with `hearth kill --wait`", step, scheduledTime, j.Key.Name)
-}
-
-// spoiledInput returns the run of j's predecessor that was the last to write for a due time, if it has not succeeded.
-func (t *tx) spoiledInput(j *model.NamedJob, wall int64) (model.Run, bool) {
-	before, ok := t.step(j, j.Schedule.After)
-	if !ok {
-		return model.Run{}, false
-	}
-	for _, run := range slices.Backward(before.Runs) {
-		if run.DueWall() == wall && mayHaveWritten(run) {
-			return run, run.State != model.RunState(model.JobFinished)
-		}
-	}
-	return model.Run{}, false
-}
-
-// continueChain queues the successors of j, whose run has just succeeded in a time zone.
-func (t *tx) continueChain(j *model.NamedJob, run model.Run, zone string) {
-	if j.Schedule == nil || run.Only || run.DueWall() == 0 {
-		return
-	}
-	for _, name := range j.Schedule.Successors {
-		if next, ok := t.step(j, name); ok {
-			queued := model.QueuedRun{Wall: run.DueWall(), TimeZone: zone, Scheduled: run.DueCount > 0}
-			t.enqueue(t.editNamedJob(next.Key), queued)
-		}
-	}
-}
-
-// stopChain follows an entry of j that is not a success. It stops the backfills that wait for that entry, and records
-// that the later steps do not run. told is the webhook that has heard of the entry, if any. No webhook hears twice.
-//
-// The entry may repeat an earlier success, for which a later step still has a queued or an active run. That step
-// keeps its run, unless it reads j's own output, which the repeat may have left half written.
-func (t *tx) stopChain(j *model.NamedJob, run model.Run, told string) {
-	if j.Schedule == nil || run.DueWall() == 0 {
-		return
-	}
-	t.stopBackfills(j, run)
-	entry := stoppedBy(j, run)
-	heard := []string{told}
-	inherited := map[string]model.Run{j.Key.Name: entry} // the entry that each step passes on to its successors
-	for _, step := range t.laterSteps(j) {
-		skipped, stopped := inherited[step.Schedule.After]
-		if !stopped {
-			continue
-		}
-		queued, isSuccessor := step.Schedule.IsQueued(run.DueWall()), step.Schedule.After == j.Key.Name
-		withdraws := queued && isSuccessor && mayHaveWritten(run)
-		hasRun := queued || runsFor(step, run.DueWall())
-		stillRuns, notAsked := hasRun && skipped.DueCount == 0, isSuccessor && run.Only
-		isSpared := stillRuns || notAsked
-		if isSpared && !withdraws {
-			continue
-		}
-		webhook := step.Notify
-		if step.Schedule.Paused || slices.Contains(heard, webhook) {
-			webhook = ""
-		}
-		heard = append(heard, webhook)
-		own := t.editNamedJob(step.Key)
-		if withdraws {
-			replaceQueued(own.Schedule, &skipped)
-		}
-		inherited[step.Key.Name] = skipped
-		skipped.Extra = t.isPast(own, skipped.DueWall())
-		t.addNoRun(own, skipped, webhook)
-	}
-}
-
-// stoppedBy returns the entry of a later step that does not run because of an entry of j.
-func stoppedBy(j *model.NamedJob, run model.Run) model.Run {
-	entry := model.Run{
-		State: model.RunSkipped, Cause: causeEarlierStep, Reason: describeStop(j.Key.Name, run),
-		StoppedBy: j.Key.Name, StoppedByRun: run.ID,
-		Due: run.Due, DueCount: run.DueCount, ScheduledTime: run.ScheduledTime,
-	}
-	if run.State == model.RunPaused {
-		entry.State = model.RunPaused
-	}
-	return entry
-}
-
-// mayHaveWritten is false for an entry without a job, and for a job that was killed while it waited.
-func mayHaveWritten(run model.Run) bool {
-	cancelled := run.State == model.RunState(model.JobKilled) && run.StartedWall == 0
-	return run.ID != "" && !cancelled
-}
-
-// describeStop does not quote the reason of the entry, because a later step may have other readers.
-func describeStop(step string, run model.Run) string {
-	switch {
-	case run.State == model.RunPaused:
-		return fmt.Sprintf("the earlier step %s was paused", step)
-	case run.ID == "":
-		return fmt.Sprintf("the earlier step %s did not run", step)
-	case run.State == model.RunState(model.JobKilled):
-		return fmt.Sprintf("the earlier step %s was killed (%s)", step, run.ID)
-	}
-	return fmt.Sprintf("the earlier step %s failed (%s)", step, run.ID)
-}
-
-// isPast reports whether j has an entry for a later time than wall, so that an outcome for wall says nothing about its
-// health. An entry that a wrong clock has put into the future does not count.
-func (t *tx) isPast(j *model.NamedJob, wall int64) bool {
-	i := j.LatestRunIndex()
-	return i >= 0 && wall < j.Runs[i].DueWall() && j.Runs[i].DueWall() <= t.wall
-}
-
 func (c *checker) checkChain(j *model.NamedJob) {
 	s, t := j.Schedule, (&View{s: c.s}).readOnly()
-	if len(s.Queued) > model.MaxQueuedRuns || len(t.earlierSteps(j)) > maxSchedulesPerUser {
+	isSelf := func(step *model.NamedJob) bool { return step.Key == j.Key }
+	if len(s.Queued) > model.MaxQueuedRuns || slices.ContainsFunc(t.earlierSteps(j), isSelf) {
 		c.bad("schedule %v: has %d queued runs, or is part of a cycle", j.Key, len(s.Queued))
 	}
 	for _, name := range s.Successors {
-		if next, ok := t.step(j, name); !ok || next.Schedule.After != j.Key.Name {
+		if next, ok := t.step(j, name); !ok || !slices.Contains(next.Schedule.Predecessors(), j.Key.Name) {
 			c.bad("schedule %v: %q is not its successor", j.Key, name)
 		}
 	}
-	if s.After == "" {
+	for i, name := range s.Predecessors() {
+		before, ok := t.step(j, name)
+		if !ok || !slices.Contains(before.Schedule.Successors, j.Key.Name) {
+			c.bad("schedule %v: %q is not its predecessor", j.Key, name)
+		} else if i == 0 && calendarOf(s) != calendarOf(before.Schedule) {
+			c.bad("schedule %v: has other times than its predecessor", j.Key)
+		}
+	}
+	c.checkRecord(j)
+}
+
+func (c *checker) checkRecord(j *model.NamedJob) {
+	s := j.Schedule
+	if (s.Record != nil) != (c.s.meta.featureLevel >= FeatureLevel4) {
+		c.bad("schedule %v: has a record of its due times below feature level 4, or none from then on", j.Key)
+	}
+	if s.Record == nil {
 		return
 	}
-	before, ok := t.step(j, s.After)
-	if !ok || !slices.Contains(before.Schedule.Successors, j.Key.Name) {
-		c.bad("schedule %v: %q is not its predecessor", j.Key, s.After)
-	} else if s.Cron != before.Schedule.Cron || s.TimeZone != before.Schedule.TimeZone {
-		c.bad("schedule %v: has other times than its predecessor", j.Key)
+	if len(s.Record.Ranges) > model.MaxDueRanges || len(s.Stopped) > model.MaxStoppedBackfills {
+		c.bad("schedule %v: has %d ranges and %d stopped backfills", j.Key, len(s.Record.Ranges), len(s.Stopped))
+	}
+	var end model.DueKey
+	for _, o := range s.Record.Ranges {
+		if o.Period.Key < end || o.Period.End <= o.Period.Key {
+			c.bad("schedule %v: the range %v is empty or out of order", j.Key, o.Period)
+		}
+		end = o.Period.End
 	}
 }

@@ -479,3 +479,92 @@ func level3Samples() map[string]*replogv1.Command {
 		"rerun":        {Kind: &replogv1.Command_Rerun{Rerun: &replogv1.Rerun{Only: true}}},
 	}
 }
+
+// level4ScheduleSamples has the fields that feature level 4 has added to the commands on schedules.
+func level4ScheduleSamples() map[string]*replogv1.Command {
+	period := &replogv1.Period{Key: 20270104, End: 20270105}
+	advance := &replogv1.Advance{Passed: &replogv1.Run{Period: period}}
+	set := &replogv1.SetSchedule{AlsoAfter: []string{"other"}, Advance: advance, Times: &replogv1.Times{
+		Daily: true, NextKey: 20270105, Covering: []*replogv1.Calendar{{Cron: "@daily", TimeZone: "UTC", Same: true}},
+		CatchUp: []*replogv1.QueuedRun{{Wall: dueAt(1), Period: period}},
+	}}
+	run := &replogv1.RunSchedule{Period: period, Backfill: &replogv1.BackfillRange{First: period, Last: period, Missing: true}}
+	return map[string]*replogv1.Command{
+		"set_schedule": {Kind: &replogv1.Command_SetSchedule{SetSchedule: set}},
+		"run_schedule": {Kind: &replogv1.Command_RunSchedule{RunSchedule: run}},
+		"rerun":        {Kind: &replogv1.Command_Rerun{Rerun: &replogv1.Rerun{Period: period}}},
+	}
+}
+
+func (w *world) statusIs(name string, hour int, want model.DueStatus) {
+	w.t.Helper()
+	if o := w.step(name).OutcomeOf(model.DueKey(dueAt(hour))); o.Status() != want {
+		w.t.Errorf("%s for hour %d: got %+v, want %s", name, hour, o, want)
+	}
+}
+
+func TestPipeline_KilledStepKeepsItsNeighborsOutUntilItHasExited(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.must(raiseLevel(FeatureLevel4))
+	w.exits(w.must(w.runDue(1)).Job, 0)
+	batch := batchSpec(1, 1)
+	batch.Name = "transform"
+	step := setStep("transform", "nightly", "", model.NeverWall)
+	step.GetSetSchedule().Submission = codec.SpecToProto(batch)
+	w.must(step)
+	start := w.runStep("transform", 1)
+	start.GetRunSchedule().Token = token
+	id := w.must(start).Job
+	process := w.placed(id, "w1", 1)
+	w.killJob(id)
+	again := w.runStep("nightly", 1)
+	again.GetRunSchedule().Only = true
+	w.refused(again, model.RejectJobActive, "transform has an active run")
+	w.report1("w1", ended(id, process, model.ExecutorKilled, model.CauseKill, -1, 0))
+	w.must(again)
+}
+
+func TestPipeline_BackfillSurvivesACommandFromBeforeTheRaise(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.must(w.startBackfill("nightly", 1, 3))
+	late := w.runStep("nightly", 1)
+	late.GetRunSchedule().Waiting = &replogv1.Waiting{Wall: dueAt(1), Backfill: true, BackfillIndex: w.nightly().Schedule.Backfill.Index}
+	w.must(raiseLevel(FeatureLevel4))
+	w.rejected(late, model.RejectTransition)
+}
+
+func TestPipeline_RestoreConvertsABackupOfLevel3(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.exits(w.must(w.runDue(1)).Job, 0)
+	w.exits(w.startWaiting("transform", 1), 3)
+	w.exits(w.must(w.runDue(2)).Job, 0)
+	backup := w.v()
+	w.must(raiseLevel(FeatureLevel4))
+	w.must(setStep("check", "transform", "data", model.NeverWall))
+	moved := setSchedule(nightlyDriver(), dueAt(3), dueAt(3))
+	moved.GetSetSchedule().Cron = "0 * * * *" // the current records no longer tell what has run
+	w.must(moved)
+	w.install(w.v().Restored(backup, Rollback{Wall: dueAt(100)}))
+	w.statusIs("nightly", 0, model.DueUnknown)
+	w.statusIs("nightly", 1, model.DueSucceeded)
+	w.statusIs("transform", 1, model.DueFailed)
+	w.statusIs("check", 1, model.DueNotRun)
+	w.statusIs("transform", 2, model.DueUnknown) // it was queued, and may have run
+	w.statusIs("check", 2, model.DueUnknown)
+}
+
+func TestPipeline_RecoveryMakesTheRestOfABackfillUnknown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withChain()
+	w.must(raiseLevel(FeatureLevel4))
+	w.must(w.startBackfill("nightly", 1, 3))
+	w.statusIs("check", 2, model.DueNotRun)
+	w.install(w.v().Recovered("m1", model.ClusterIdentity{ID: "c", Epoch: 2, EpochID: 2}, Rollback{Wall: dueAt(100)}))
+	w.statusIs("check", 2, model.DueUnknown)
+	if s := w.nightly().Schedule; s.Backfill.Active() || len(s.Stopped) != 1 {
+		t.Errorf("got the backfill %+v and the stopped ones %+v, want it stopped and flagged", s.Backfill, s.Stopped)
+	}
+}

@@ -8,8 +8,8 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// This file implements the runs that wait for their schedule to be free: those in Schedule.Queued, and those of a
-// backfill. They are no jobs yet, and hold nothing. The leader asks NextWaitingRun, prepares the job and proposes it.
+// This file implements the runs that wait in Schedule.Queued for their schedule to be free. They are no jobs yet, and
+// hold nothing. The leader asks NextWaitingRun, prepares the job and proposes it.
 
 // causeQueueFull is the Run.Cause of a due time for which Schedule.Queued had no room.
 const causeQueueFull model.Rejection = "QUEUE_FULL"
@@ -17,10 +17,14 @@ const causeQueueFull model.Rejection = "QUEUE_FULL"
 // enqueue lets a due time wait for a writable schedule, or records why it will not run.
 func (t *tx) enqueue(j *model.NamedJob, q model.QueuedRun) {
 	s := j.Schedule
-	switch i := s.QueuedIndex(q.Wall); {
+	switch i := s.QueuedIndex(q.Key()); {
 	case i >= 0: // one run serves both, and it is the regular one if either is
-		s.Queued[i].Scheduled = s.Queued[i].Scheduled || q.Scheduled
-	case s.Paused:
+		both := &s.Queued[i]
+		both.Scheduled, both.Only = both.Scheduled || q.Scheduled, both.Only && q.Only
+		if both.BackfillIndex != q.BackfillIndex {
+			both.BackfillIndex = 0
+		}
+	case s.Holds(q.Key()):
 		t.recordNotStarted(j, q, model.Run{State: model.RunPaused, Cause: "PAUSE", Reason: "the schedule was paused"})
 	case len(s.Queued) >= model.MaxQueuedRuns:
 		reason := fmt.Sprintf("%d earlier due times are still waiting for their runs", len(s.Queued))
@@ -36,7 +40,7 @@ func (t *tx) recordNotStarted(j *model.NamedJob, q model.QueuedRun, entry model.
 	if !q.Scheduled {
 		entry.ScheduledTime = model.RFC3339(q.Wall)
 	}
-	entry.Extra = t.isPast(j, q.Wall)
+	entry.Period, entry.Extra = q.Period, t.isPast(j, q.Wall, q.Period)
 	t.recordNoRun(j, entry)
 }
 
@@ -65,12 +69,16 @@ func fallsBehind(j *model.NamedJob, intervalMs int64) bool {
 
 // markRun completes the entry of a run that the clock has not started. The run takes the place of a queued run for the
 // same time, which would otherwise repeat it.
-func (t *tx) markRun(key model.JobKey, id model.JobID, late, only bool) {
+func (t *tx) markRun(key model.JobKey, id model.JobID, period model.Period, late, only bool) {
 	t.editEntry(key, id, func(entry *model.Run) {
-		entry.Late, entry.Only = late, only
-		s := t.editNamedJob(key).Schedule
+		entry.Period, entry.Late, entry.Only = period, late, only
+		j := t.editNamedJob(key)
+		s := j.Schedule
 		if s == nil {
 			return
+		}
+		if s.Record.Covers(period.Key) {
+			entry.Extra = t.isPast(j, entry.DueWall(), period)
 		}
 		if only && len(s.Successors) > 0 { // they still need the queued run
 			return
@@ -81,7 +89,7 @@ func (t *tx) markRun(key model.JobKey, id model.JobID, late, only bool) {
 
 // replaceQueued lets an entry take the place of a writable schedule's queued run for the same time, if there is one.
 func replaceQueued(s *model.Schedule, entry *model.Run) {
-	if i := s.QueuedIndex(entry.DueWall()); i >= 0 {
+	if i := s.QueuedIndex(entry.Key()); i >= 0 {
 		setDue(entry, s.Queued[i])
 		s.Queued = slices.Delete(s.Queued, i, i+1)
 	}
@@ -96,119 +104,77 @@ func setDue(entry *model.Run, q model.QueuedRun) {
 
 // WaitingRun is what a free schedule does next.
 type WaitingRun struct {
-	// QueuedRun has a Wall of 0 if a backfill only has to be marked as finished.
 	model.QueuedRun
+	// Backfill is set if the schedule's backfill is to go on. Wall is then Backfill.Next, or NextWall below feature
+	// level 4. It is 0 if the backfill only has to be marked as finished.
 	Backfill bool
 }
 
 // NextWaitingRun returns the run that a schedule has to start once it has no unfinished job. Queued runs go first, so
-// that a backfill delays tonight's run by one of its own at most. A pause holds them. Any run also waits while an
-// adjacent step runs for the same time.
+// that a backfill delays tonight's run by one of its own at most. A pause holds them. Any run also waits for its
+// blocker.
 func (v *View) NextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 	if len(j.Schedule.Queued) == 0 && !j.Schedule.Backfill.Active() {
 		return WaitingRun{}, false // without the cost of a transaction
+	}
+	if j.Schedule.Record == nil {
+		return v.readOnly().nextWaitingLevel3(j)
 	}
 	return v.readOnly().nextWaitingRun(j)
 }
 
 func (t *tx) nextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
-	s, b := j.Schedule, j.Schedule.Backfill
-	if len(s.Queued) > 0 && !s.Paused {
-		return WaitingRun{QueuedRun: s.Queued[0]}, t.adjacentRunning(j, s.Queued[0].Wall) == ""
+	s := j.Schedule
+	if i := slices.IndexFunc(s.Queued, func(q model.QueuedRun) bool { return !s.Holds(q.Key()) }); i >= 0 {
+		q := s.Queued[i]
+		return WaitingRun{QueuedRun: q}, t.blocker(j, q.Key(), q.Only) == ""
 	}
-	if !b.Active() {
+	if !s.Backfill.Active() {
 		return WaitingRun{}, false
 	}
-	steps := []*model.NamedJob{j}
-	if !b.Only {
-		steps = append(steps, t.laterSteps(j)...)
-	}
-	busy := b.CurrentWall != 0 && slices.ContainsFunc(steps, func(step *model.NamedJob) bool {
-		queued := step.Schedule.IsQueued(b.CurrentWall) && !step.Schedule.Paused
-		return queued || runsFor(step, b.CurrentWall)
-	})
-	busy = busy || t.adjacentRunning(j, b.NextWall) != ""
-	return WaitingRun{model.QueuedRun{Wall: b.NextWall, TimeZone: s.TimeZone}, true}, !busy
+	next := WaitingRun{QueuedRun: model.QueuedRun{Wall: int64(s.Backfill.Next)}, Backfill: true}
+	return next, !t.anyInFlight(t.scopeOf(j, s.Backfill), s.Backfill.Current)
 }
 
-// runWaiting applies the leader's start of a WaitingRun. The time gets a run or a reason.
+// runWaiting applies the leader's start of a WaitingRun. A queued time gets a run or a reason.
 func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) Result {
+	if old.Schedule.Record == nil {
+		return t.runWaitingLevel3(old, p)
+	}
 	want := p.GetWaiting()
 	next, ok := t.nextWaitingRun(old)
-	if !ok || next.Wall != want.GetWall() || next.Backfill != want.GetBackfill() {
+	switch {
+	case !ok || next.Wall != want.GetWall() || next.Backfill != want.GetBackfill():
+		return scheduleChanged()
+	case next.Backfill:
+		return t.advanceBackfill(old, p)
+	case len(t.unfinishedJobs(old.Key)) > 0:
 		return scheduleChanged()
 	}
-	if next.Backfill && old.Schedule.Backfill.Index != want.GetBackfillIndex() {
-		return scheduleChanged()
-	}
-	if next.Wall == 0 {
-		t.editNamedJob(old.Key).Schedule.Backfill.State = model.RunState(model.JobFinished)
-		return Result{}
-	}
-	if len(t.unfinishedJobs(old.Key)) > 0 {
-		return scheduleChanged()
-	}
-	j, only := t.editNamedJob(old.Key), false
-	if b := j.Schedule.Backfill; next.Backfill {
-		b.CurrentWall, b.NextWall, b.Started, only = next.Wall, want.GetNextWall(), b.Started+1, b.Only
-	} else {
-		j.Schedule.Queued = slices.Delete(j.Schedule.Queued, 0, 1)
-	}
-	// A queued run needs no such check, because stopChain has withdrawn it.
-	if run, spoiled := t.spoiledInput(j, next.Wall); spoiled && next.Backfill && !only {
-		stopBackfill(j, run.State, j.Schedule.After, run.ID)
+	j, q := t.editNamedJob(old.Key), next.QueuedRun
+	i := j.Schedule.QueuedIndex(q.Key())
+	j.Schedule.Queued = slices.Delete(j.Schedule.Queued, i, i+1)
+	if entry, lacks := t.lackingInput(j, q); lacks {
+		t.recordNotStarted(j, q, entry)
 		return Result{}
 	}
 	res := t.startRun(j.Key, p)
 	if res.Rejection != model.RejectNone {
-		entry := model.Run{State: model.RunSkipped, Cause: res.Rejection, Reason: res.Text, Only: only}
-		t.recordNotStarted(j, next.QueuedRun, entry)
+		t.recordNotStarted(j, q, model.Run{State: model.RunSkipped, Cause: res.Rejection, Reason: res.Text, Only: q.Only})
 		return Result{}
 	}
-	t.markRun(j.Key, res.Job, next.Backfill || !fallsBehind(j, want.GetIntervalMs()), only)
-	t.editEntry(j.Key, res.Job, func(entry *model.Run) { setDue(entry, next.QueuedRun) })
+	t.markRun(j.Key, res.Job, q.Period, q.BackfillIndex != 0 || !fallsBehind(j, want.GetIntervalMs()), q.Only)
+	t.editEntry(j.Key, res.Job, func(entry *model.Run) { setDue(entry, q) })
 	return res
 }
 
-func (t *tx) startBackfill(c *replogv1.Command, old *model.NamedJob, p *replogv1.RunSchedule) Result {
-	r := p.GetBackfill()
-	if old.Schedule.Backfill.Active() {
-		return reject(model.RejectJobActive, "schedule %s already has a backfill: wait for it, "+
-			"or stop it with `hearth schedule pause`", old.Key.Name)
-	}
-	ordered := r.GetFirstWall() > 0 && r.GetFirstWall() <= r.GetLastWall()
-	if !ordered || r.GetCount() < 1 || r.GetCount() > model.MaxBackfillRuns {
-		return reject(model.RejectInvalid, "a backfill must have 1 to %d due times", model.MaxBackfillRuns)
-	}
-	t.editNamedJob(old.Key).Schedule.Backfill = &model.Backfill{
-		Index: t.index, State: model.RunActive, NextWall: r.GetFirstWall(), LastWall: r.GetLastWall(),
-		Count: int(r.GetCount()), Only: p.GetOnly(),
-	}
-	t.auditLine(c, "backfill schedule", fmt.Sprintf("%s from %s to %s",
-		scheduleObject(old.Key), model.FormatTime(r.GetFirstWall()), model.FormatTime(r.GetLastWall())))
-	return Result{}
-}
-
-// stopBackfills stops each backfill whose current time has an entry of j that is not a success. A pause of a later
-// step stops none, because somebody wants the chain to end there.
-func (t *tx) stopBackfills(j *model.NamedJob, run model.Run) {
-	if run.State == model.RunPaused {
-		return
-	}
-	for i, step := range append([]*model.NamedJob{j}, t.earlierSteps(j)...) {
-		b := step.Schedule.Backfill
-		if !b.Active() || b.CurrentWall != run.DueWall() {
-			continue
-		}
-		if i == 0 || !b.Only {
-			stopBackfill(t.editNamedJob(step.Key), run.State, j.Key.Name, run.ID)
+// lackingInput returns the entry of a queued run that cannot start, because a predecessor has not succeeded. That one
+// may have run again, and left its output half written.
+func (t *tx) lackingInput(j *model.NamedJob, q model.QueuedRun) (model.Run, bool) {
+	for _, before := range t.steps(j, j.Schedule.Predecessors()) {
+		if o := before.LastOutcomeOf(q.Key()); o.LacksInput() && !q.Only {
+			return stoppedBy(before, model.Run{ID: o.Job, State: o.State}), true
 		}
 	}
-}
-
-// stopBackfill stops the backfill of a writable schedule, if it has an active one.
-func stopBackfill(j *model.NamedJob, state model.RunState, step string, run model.JobID) {
-	if b := j.Schedule.Backfill; b.Active() {
-		b.State, b.StoppedBy, b.StoppedByRun = state, step, run
-	}
+	return model.Run{}, false
 }

@@ -29,12 +29,14 @@ func (t *tx) rollBackSchedules(old, now *View) {
 			later, _ := now.NamedJob(j.Key)
 			s.Paused, s.LastDueWall = later.Schedule.Paused, max(s.LastDueWall, later.Schedule.LastDueWall)
 			sameTimes := later.Schedule.Cron == s.Cron && later.Schedule.TimeZone == s.TimeZone
-			known = sameTimes && sameCluster && !moved[old.FirstStep(was).Key]
+			known = sameTimes && sameCluster && !moved[j.Key]
 			if known {
 				s.NextDueWall, unknownUntil = later.Schedule.NextDueWall, later.Schedule.RestoredWall
 				j.Runs = t.runsAfterRestore(old, later.Runs, ended[j.Key])
 				own := later.Clone().Schedule
-				s.Queued, s.Backfill = own.Queued, own.Backfill
+				s.Queued, s.Backfill, s.Stopped, s.Record = own.Queued, own.Backfill, own.Stopped, own.Record
+			} else if sameCluster {
+				keepOutcomesOf(later, j)
 			}
 		} else if sameCluster {
 			s.Paused = true // it was deleted, perhaps because its job must not run
@@ -54,16 +56,29 @@ func (t *tx) rollBackSchedules(old, now *View) {
 	t.dropStaleHolds()
 }
 
-// movedChains returns the first steps of the chains in old of which a step has another predecessor now, or none. The
-// current records of such a chain do not tell what has followed what. now may be nil.
+// keepOutcomesOf enters the latest runs of a schedule in the record of its restored version, which has other times.
+func keepOutcomesOf(later, restored *model.NamedJob) {
+	for _, entry := range later.Runs {
+		if entry.ID != "" && entry.State != model.RunActive {
+			entry.Period = entry.Period.Key.Alone()
+			recordEntry(restored, entry)
+		}
+	}
+}
+
+// movedChains returns the steps of the pipelines in old of which a step has other predecessors now. The current records
+// of such a pipeline do not tell what has followed what. now may be nil.
 func movedChains(old, now *View) map[model.JobKey]bool {
 	moved := map[model.JobKey]bool{}
 	for was := range old.Schedules {
-		if now == nil || !now.Scheduled(was.Key) {
+		if now == nil || !now.Scheduled(was.Key) || moved[was.Key] {
 			continue
 		}
-		if later, _ := now.NamedJob(was.Key); later.Schedule.After != was.Schedule.After {
-			moved[old.FirstStep(was).Key] = true
+		later, _ := now.NamedJob(was.Key)
+		if !slices.Equal(later.Schedule.Predecessors(), was.Schedule.Predecessors()) {
+			for _, step := range old.Pipeline(was) {
+				moved[step.Key] = true
+			}
 		}
 	}
 	return moved
@@ -74,7 +89,10 @@ func movedChains(old, now *View) map[model.JobKey]bool {
 func (t *tx) forgetWaitingRuns(was *model.NamedJob) {
 	j := t.editNamedJob(was.Key)
 	lost := model.Run{State: model.RunMissed, Cause: model.CauseRestore, Reason: model.TextRestore}
-	stopBackfill(j, model.RunMissed, j.Key.Name, "")
+	t.stopBackfill(j, model.RunMissed, j.Key.Name, "")
+	if b := was.Schedule.Backfill; b.Active() && j.Schedule.Record != nil {
+		t.doubtOwed(j, b)
+	}
 	j.Schedule.Queued = nil
 	for _, q := range was.Schedule.Queued {
 		t.recordNotStarted(j, q, lost)
@@ -86,11 +104,23 @@ func (t *tx) forgetWaitingRuns(was *model.NamedJob) {
 		for _, name := range j.Schedule.Successors {
 			t.editEntry(j.Key, run.ID, func(own *model.Run) { own.Only = true })
 			next, _ := t.step(j, name)
-			if _, listed := next.RunFor(run.DueWall()); !listed && !next.Schedule.IsQueued(run.DueWall()) {
-				queued := model.QueuedRun{Wall: run.DueWall(), Scheduled: run.DueCount > 0}
+			if _, listed := next.RunFor(run.Key()); !listed && !next.Schedule.IsQueued(run.Key()) {
+				queued := model.QueuedRun{Wall: run.DueWall(), Scheduled: run.DueCount > 0, Period: run.Period}
 				t.recordNotStarted(t.editNamedJob(next.Key), queued, lost)
 			}
 		}
+	}
+}
+
+// doubtOwed makes unknown what a restored backfill had yet to run, because it may have gone on since.
+func (t *tx) doubtOwed(j *model.NamedJob, b *model.Backfill) {
+	for _, step := range t.scopeOf(j, b).Involved() {
+		t.editNamedJob(step.Key).Schedule.Record.Update(b.Remainder(), func(o model.Outcome) model.Outcome {
+			if o.Owed {
+				return model.Outcome{State: model.RunMissed, Cause: model.CauseRestore}
+			}
+			return o
+		})
 	}
 }
 
@@ -177,7 +207,9 @@ func (t *tx) reportLostRuns(now, backup *View) {
 			switch {
 			case !active:
 			case now.isBeingKilled(entry.ID) && scheduled && isFinalIn(j, entry.ID): // runsAfterRestore has ended it
-				t.stopChain(j, j.Runs[entryIndex(j, entry.ID)], "")
+				killed := j.Runs[entryIndex(j, entry.ID)]
+				recordEntry(t.editNamedJob(j.Key), killed)
+				t.stopChain(j, killed, "")
 			case !kept && !now.isBeingKilled(entry.ID):
 				t.endRun(r, model.JobUnknown, "lost: an operator restored a backup that does not have the job")
 			}

@@ -87,7 +87,7 @@ func (t *tx) newEntry(j *model.NamedJob, r *model.Job) model.Run {
 	entry, latest := entryOf(r), j.LatestRunIndex()
 	redoesLatest := entry.ScheduledTime != "" && latest >= 0 && j.Runs[latest].ScheduledTime == entry.ScheduledTime
 	if t.meta.featureLevel >= FeatureLevel3 {
-		redoesLatest = entry.ScheduledTime != "" && !t.isPast(j, entry.DueWall())
+		redoesLatest = entry.ScheduledTime != "" && !t.isPast(j, entry.DueWall(), model.Period{})
 	}
 	entry.Extra = j.Schedule != nil && !redoesLatest
 	return entry
@@ -146,6 +146,7 @@ func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
 	if !r.Spec.LongRunning() && len(t.longRunningRuns(j)) > 0 {
 		entry.Extra = true
 	}
+	recordEntry(j, *entry)
 	switch {
 	case isFailure(state):
 		t.reportFailure(j, r, model.EventFailed, reason)
@@ -178,6 +179,10 @@ func (t *tx) successRecovers(j *model.NamedJob, r *model.Job, later []model.Run)
 		return unsuccessful && !entry.Extra
 	})
 	standsIn := j.Schedule == nil && j.LongRunningTrouble && !r.Spec.LongRunning()
+	if j.Schedule != nil && j.Schedule.Record != nil {
+		_, trouble := j.Standing()
+		outdated = trouble.State != ""
+	}
 	// A long-running run that is still active recovers by being stable.
 	return !outdated && !standsIn && len(t.longRunningRuns(j)) == 0
 }
@@ -197,9 +202,11 @@ func (t *tx) addNoRun(j *model.NamedJob, entry model.Run, webhook string) {
 		last := &j.Runs[n-1]
 		last.Due.LastWall, last.Reason = entry.Due.LastWall, entry.Reason
 		last.DueCount += entry.DueCount
+		last.Period.End = entry.Period.End
 	} else {
 		appendRun(j, entry)
 	}
+	recordEntry(j, entry)
 	if entry.State == model.RunPaused {
 		return
 	}
@@ -208,7 +215,7 @@ func (t *tx) addNoRun(j *model.NamedJob, entry model.Run, webhook string) {
 		reason = fmt.Sprintf("%d scheduled runs in a row did not start: %s", entry.DueCount, reason)
 	}
 	e := model.JobEvent{
-		Kind: model.EventSkipped, Webhook: webhook, Reason: reason,
+		Kind: model.EventSkipped, Webhook: webhook, Reason: reason, Due: entry.Period.Key,
 		ScheduledTime: cmp.Or(entry.ScheduledTime, model.RFC3339(entry.Due.FirstWall)),
 	}
 	if !entry.Extra {
@@ -223,7 +230,10 @@ func (t *tx) addNoRun(j *model.NamedJob, entry model.Run, webhook string) {
 func continues(last, next model.Run) bool {
 	alike := last.State == next.State && last.Cause == next.Cause && last.Queue == next.Queue
 	sameStop := last.StoppedBy == next.StoppedBy && last.StoppedByRun == next.StoppedByRun && last.Extra == next.Extra
-	return alike && sameStop && last.DueCount > 0 && last.Due.LastWall < next.Due.FirstWall
+	ordered := last.Due.LastWall < next.Due.FirstWall && last.Period.End <= next.Period.Key
+	sameKeys := last.Period.Key.IsDate() == next.Period.Key.IsDate()
+	follows := last.DueCount > 0 && ordered && sameKeys
+	return alike && sameStop && follows
 }
 
 // appendRun makes room by dropping the oldest entry that is not active. If all are, it drops one that a user has

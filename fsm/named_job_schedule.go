@@ -31,15 +31,13 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 		return res
 	}
 	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name}
-	cron, zone := p.GetCron(), p.GetTimeZone()
-	if p.GetAfter() != "" {
-		before, res, ok := t.checkPredecessor(key, p.GetAfter())
-		if !ok {
-			return res
-		}
-		cron, zone = before.Schedule.Cron, before.Schedule.TimeZone
+	after := predecessorsIn(p)
+	first, res, ok := t.checkPredecessors(key, after)
+	if !ok {
+		return res
 	}
-	if cron == "" || len(cron)+len(zone) > maxCronBytes {
+	times := timesOf(p, first)
+	if times.cron == "" || len(times.cron)+len(times.zone) > maxCronBytes {
 		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
 	}
 	if res, ok := t.admitSecrets(c, &s); !ok {
@@ -61,12 +59,15 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	if res, ok := t.checkScheduleQuota(key, encoded, outline); !ok {
 		return res
 	}
-	old := &model.Schedule{}
+	old, oldJob := &model.Schedule{}, (*model.NamedJob)(nil)
 	if j, ok := t.findSchedule(key); ok {
-		old = j.Schedule
-		if res, ok := t.checkMove(j, p.GetAfter()); !ok {
+		old, oldJob = j.Schedule, j
+		if res, ok := t.checkMove(j, after); !ok {
 			return res
 		}
+	}
+	if res, ok := t.checkTimes(key, oldJob, after, times); !ok {
+		return res
 	}
 	if res, ok := checkAdvance(old, p.GetAdvance()); !ok {
 		return res
@@ -74,12 +75,12 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	j := t.editNamedJob(key)
 	j.Queue, j.Notify = s.QueueName(), s.Notify
 	j.Schedule = cmp.Or(j.Schedule, &model.Schedule{})
-	j.Schedule.Cron, j.Schedule.TimeZone = cron, zone
 	j.Schedule.Kind, j.Schedule.Submission = s.Kind, encoded
 	t.outlines.put(namedJobKey(key), outline)
 	j.Schedule.SubmitIndex, j.Schedule.SubmittedWall = t.index, t.wall
 	t.advance(j, p.GetAdvance())
-	t.link(j, p.GetAfter())
+	t.link(j, after)
+	t.setTimes(j, times) // after the advance, whose due times are those of the old expression
 	t.auditLine(c, "set schedule", scheduleObject(key))
 	return Result{}
 }
@@ -190,7 +191,12 @@ func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Res
 		}
 		j := t.editNamedJob(old.Key)
 		j.Schedule.Paused = true
-		stopBackfill(j, model.RunPaused, j.Key.Name, "")
+		t.stopBackfill(j, model.RunPaused, j.Key.Name, "")
+	case model.ScheduleStopBackfill, model.ScheduleDismissBackfill:
+		res := t.changeBackfill(old, model.ScheduleAction(p.GetAction()))
+		if res.Rejection != model.RejectNone || res.Repeated {
+			return res
+		}
 	case model.ScheduleResume:
 		if !old.Schedule.Paused {
 			return Result{Repeated: true}
@@ -233,6 +239,7 @@ func (t *tx) deleteSchedule(c *replogv1.Command, old *model.NamedJob) Result {
 	return Result{}
 }
 
+// runSchedule dispatches the four commands that share a message: two of the leader, and two of a user.
 func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	j, res, ok := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
 	switch {
@@ -245,14 +252,32 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	case p.GetWaiting() != nil:
 		return t.runWaiting(j, p)
 	}
-	for _, step := range t.laterSteps(j) {
-		if !p.GetOnly() && !t.mayRun(c, step) {
-			return reject(model.RejectNotOwner, "%s runs after %s in the queue %s, where %s has no grant to run it: "+
-				"add --only, or ask %s", step.Key.Name, j.Key.Name, step.Queue, t.callerName(c), j.Key.Owner)
-		}
+	if res, ok := t.authorizeOtherSteps(c, j, p); !ok {
+		return res
 	}
 	if p.GetBackfill() != nil {
 		return t.startBackfill(c, j, p)
+	}
+	return t.runByHand(c, j, p)
+}
+
+// authorizeOtherSteps checks that the caller may run all steps that a run or a backfill of j can cause to run.
+func (t *tx) authorizeOtherSteps(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSchedule) (Result, bool) {
+	scope := t.scopeOf(j, &model.Backfill{Missing: p.GetBackfill().GetMissing(), Only: p.GetOnly()})
+	for _, step := range scope.Reached() {
+		if !t.mayRun(c, step) {
+			return reject(model.RejectNotOwner, "%s runs with %s in the queue %s, where %s has no grant to run it: "+
+				"add --only, or ask %s", step.Key.Name, j.Key.Name, step.Queue, t.callerName(c), j.Key.Owner), false
+		}
+	}
+	return Result{}, true
+}
+
+// runByHand starts one run at a user's request, for a past due time or for the present time.
+func (t *tx) runByHand(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSchedule) Result {
+	needsDueTime := j.Schedule.Record != nil && j.Schedule.After != "" && !p.GetOnly()
+	if needsDueTime && !p.GetPast() {
+		return reject(model.RejectNoInput, model.TextNeedsDueTime, j.Key.Name)
 	}
 	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
 		return reject(model.RejectJobActive,
@@ -262,16 +287,31 @@ func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
 	if p.GetSubmission() == nil && p.GetRefusal() == "" {
 		return scheduleChanged() // the leader has expected a refusal, and has prepared no job
 	}
-	res = t.checkAdjacent(j, codec.SpecFromProto(p.GetSubmission()).ScheduledTime)
-	if res.Rejection != model.RejectNone {
+	run := userRun{scheduledTime: codec.SpecFromProto(p.GetSubmission()).ScheduledTime, only: p.GetOnly()}
+	period := periodOfUserRun(j.Schedule, p.GetPeriod(), run.scheduledTime)
+	if period.Key > 0 && !p.GetPast() {
+		period = model.DueKey(-model.Run{ScheduledTime: run.scheduledTime}.DueWall()).Alone()
+	}
+	run.key = period.Key
+	if res := t.checkUserRun(j, run); res.Rejection != model.RejectNone {
 		return res
 	}
-	res = t.startRun(j.Key, p)
+	res := t.startRun(j.Key, p)
 	if res.Rejection == model.RejectNone {
-		t.markRun(j.Key, res.Job, p.GetPast(), p.GetOnly())
+		t.markRun(j.Key, res.Job, period, p.GetPast(), p.GetOnly())
 		t.auditLine(c, "run schedule", string(res.Job))
 	}
 	return res
+}
+
+// periodOfUserRun returns the period of a run that a user starts. It is zero below feature level 4, and for a job
+// without a scheduled time.
+func periodOfUserRun(s *model.Schedule, given *replogv1.Period, scheduledTime string) model.Period {
+	key := model.KeyOfScheduledTime(scheduledTime, isDaily(s))
+	if s.Record == nil || key == 0 {
+		return model.Period{}
+	}
+	return periodOr(given, int64(key))
 }
 
 // runDue applies the leader's decision about a schedule. If that has a due time, it gets a run or a reason.
@@ -290,20 +330,36 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	if due <= markAfter(old.Schedule, advance) || due < advance.GetFromWall() || due >= advance.GetNextDueWall() {
 		return reject(model.RejectInvalid, "%s is not a pending due time", model.RFC3339(due))
 	}
+	var period model.Period
+	delayed := t.delaysDueTimes(old)
+	if record := old.Schedule.Record; record != nil {
+		period = periodOr(p.GetPeriod(), due)
+		if !record.Covers(period.Key) {
+			return scheduleChanged() // the leader has computed the command below feature level 4
+		}
+		delayed = delayed || t.blocker(old, period.Key, true) != ""
+	}
 	cause, reason := t.reasonToSkip(old, due)
-	waits := cause != causeAlreadyRun && t.delaysDueTimes(old)
+	waits := cause != causeAlreadyRun && delayed
+	// A restore, or a move of the hour, can make a date due again.
+	repeats := cause != causeAlreadyRun && hasRun(old, period.Key)
 	unprepared := p.GetSubmission() == nil && p.GetRefusal() == ""
-	if cause == model.RejectNone && !waits && unprepared {
+	if cause == model.RejectNone && !waits && !repeats && unprepared {
 		return scheduleChanged() // the leader has expected a skip, but the previous run has just ended
 	}
 	j := t.editNamedJob(old.Key)
 	t.advance(j, advance)
 	extendDueSpan(j, due)
 	j.Schedule.LastDueWall = due
-	entry := model.Run{State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1}
+	if repeats {
+		return Result{}
+	}
+	entry := model.Run{
+		State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1, Period: period,
+	}
 	if waits {
 		addDueSpan(j, entry.Due)
-		t.enqueue(j, model.QueuedRun{Wall: due, TimeZone: j.Schedule.TimeZone, Scheduled: true})
+		t.enqueue(j, model.QueuedRun{Wall: due, TimeZone: j.Schedule.TimeZone, Scheduled: true, Period: period})
 		return Result{}
 	}
 	if cause != model.RejectNone {
@@ -318,7 +374,7 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 		return Result{}
 	}
 	if i := entryIndex(j, res.Job); i >= 0 {
-		j.Runs[i].Due, j.Runs[i].DueCount = entry.Due, 1
+		j.Runs[i].Due, j.Runs[i].DueCount, j.Runs[i].Period = entry.Due, 1, period
 	}
 	addDueSpan(j, entry.Due)
 	return res
@@ -394,6 +450,9 @@ func checkAdvance(s *model.Schedule, a *replogv1.Advance) (Result, bool) {
 	if entry := a.GetPassed(); entry != nil && !codec.RunFromProto(entry).Passed() {
 		return reject(model.RejectInvalid, "the command has an invalid entry for passed due times"), false
 	}
+	if a.GetPassed() != nil && s.Record != nil && !s.Record.Covers(passedEntry(s, a).Period.Key) {
+		return scheduleChanged(), false // the leader has computed the command below feature level 4
+	}
 	next := a.GetNextDueWall()
 	if next <= 0 || next > maxWall || !coversMark(markAfter(s, a), next, s.RestoredWall) {
 		return reject(model.RejectInvalid, "the command has an invalid due time"), false
@@ -419,8 +478,17 @@ func (t *tx) advance(j *model.NamedJob, a *replogv1.Advance) {
 		s.RestoredWall = 0
 	}
 	if a.GetPassed() != nil {
-		t.recordNoRun(j, codec.RunFromProto(a.GetPassed()))
+		t.recordNoRun(j, passedEntry(s, a))
 	}
+}
+
+// passedEntry returns the entry for the due times that an Advance passes.
+func passedEntry(s *model.Schedule, a *replogv1.Advance) model.Run {
+	entry := codec.RunFromProto(a.GetPassed())
+	if s.Record != nil && entry.Period.Key == 0 {
+		entry.Period = model.Period{Key: model.DueKey(entry.Due.FirstWall), End: model.DueKey(entry.Due.LastWall + 1)}
+	}
+	return entry
 }
 
 // keepPythonLock gives a schedule the first lock that one of its runs has resolved, so that later runs have the same

@@ -157,6 +157,10 @@ const (
 // runFor starts a schedule for the latest due time.
 func (g *generator) runFor(name, how string) model.JobID {
 	j, _ := g.v.NamedJob(model.JobKey{Owner: "ann", Verified: true, Name: name})
+	if c := chainOf(j); how == byBackfill && c.Record != nil { // the backfill only queues the time
+		g.do(ann + fmt.Sprintf("run_schedule {%s submit_index: %d %s}", keyOf(j), j.Schedule.SubmitIndex, g.nextOfBackfill(c)))
+		how = byQueue
+	}
 	if !strings.HasPrefix(how, byUser) {
 		how = fmt.Sprintf(how, g.lastDue(), j.Schedule.NextDueWall, g.lastDue()+periodMs, chainOf(j).Backfill.Index)
 	}

@@ -1,8 +1,10 @@
 package fsm_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/encoding/prototext"
@@ -24,7 +26,35 @@ type chainState struct {
 		Index              uint64
 		State              model.RunState
 		NextWall, LastWall int64
+		Next, Last         int64
 	}
+	Record *struct{ Daily bool }
+}
+
+// period returns the key and the end of some due times, from feature level 4. For a daily schedule, each minute stands
+// for a date.
+func (c chainState) period(field string, first, last int64) string {
+	switch {
+	case c.Record == nil:
+		return ""
+	case c.Record.Daily:
+		const someDate = 20261202
+		return fmt.Sprintf(" %s {key: %d end: %d} ", field, someDate+first/periodMs%1e6, someDate+last/periodMs%1e6+1)
+	}
+	return fmt.Sprintf(" %s {key: %d end: %d} ", field, first, last+periodMs)
+}
+
+// nextOfBackfill returns the leader's command with which a backfill goes on, from feature level 4.
+func (g *generator) nextOfBackfill(c chainState) string {
+	b, step := c.Backfill, int64(periodMs)
+	if c.Record.Daily {
+		step = 1
+	}
+	fields := fmt.Sprintf("waiting {wall: %d backfill: true backfill_index: %d} ", b.Next, near(g, b.Index))
+	if key := b.Next + pick(g, 0, 0, 0, step); b.Next != 0 && key <= b.Last {
+		fields += fmt.Sprintf("due_wall: %d period {key: %d end: %d}", g.lastDue(), key, key+step)
+	}
+	return fields
 }
 
 func chainOf(j *model.NamedJob) (c chainState) {
@@ -57,7 +87,8 @@ func (g *generator) lastDue() int64 { return g.wall() / periodMs * periodMs }
 func (g *generator) advance(s *model.Schedule, last int64, more string) string {
 	if from := s.NextDueWall; from > 0 && from <= last {
 		state := map[bool]string{false: "MISSED", true: "PAUSED"}[s.Paused]
-		more += fmt.Sprintf(" passed {state: %q due {first_wall: %d last_wall: %d} due_count: %d}", state, from, last, (last-from)/periodMs+1)
+		more += fmt.Sprintf(" passed {state: %q due {first_wall: %d last_wall: %d} due_count: %d %s}", state, from, last, (last-from)/periodMs+1,
+			chainOf(&model.NamedJob{Schedule: s}).period("period", from, last))
 	}
 	return fmt.Sprintf("advance {from_wall: %d next_due_wall: %d %s}", near(g, s.NextDueWall), g.lastDue()+periodMs, more)
 }
@@ -69,9 +100,15 @@ func (g *generator) setSchedule() string {
 	if j, ok := g.v.NamedJob(key); ok && j.Schedule != nil {
 		old = j.Schedule
 	}
-	times := fmt.Sprintf(`cron: %q time_zone: "UTC"`, pick(g, "* * * * *", "*/1 * * * *"))
+	times := fmt.Sprintf(`cron: %q time_zone: "UTC"`, pick(g, "* * * * *", "*/1 * * * *", cmp.Or(old.Cron, "0 2 * * *"), cmp.Or(old.Cron, "0 3 * * *")))
 	if i > 0 {
 		times += g.maybe(85, "after: %q", pick(g, scheduleNames[i-1], scheduleNames[i-1], scheduleNames[i-1], pick(g, scheduleNames...)))
+	}
+	if g.v.FeatureLevel() >= 4 {
+		daily := chainState{Record: &struct{ Daily bool }{true}}
+		times += g.maybe(40, " also_after: %q", pick(g, scheduleNames[:max(1, i-1)]...))
+		times += g.maybe(70, ` times {daily: %t covering {cron: "* * * * *" time_zone: "UTC" same: %t} covering {cron: "0 2 * * *" time_zone: "UTC" same: true} %s}`,
+			!strings.HasPrefix(times, `cron: "*`), g.percent(80), g.maybe(30, "catch_up {wall: %d %s}", g.lastDue(), daily.period("period", g.lastDue(), g.lastDue())))
 	}
 	return g.caller(key.Owner) + fmt.Sprintf("set_schedule {submission {%s} %s %s}", g.spec(pick(g, g.theme.kinds...), key.Name, g.maybe(2, "replace: true")),
 		times, g.advance(old, g.lastDue(), g.maybe(70, "changed_wall: %d", g.wall())))
@@ -85,6 +122,9 @@ func (g *generator) buildChain() {
 
 func (g *generator) changeSchedule() string {
 	j, action := g.schedule(nil), pick(g, "pause", "pause", "delete", "resume")
+	if g.v.FeatureLevel() >= 4 && g.percent(30) {
+		action = pick(g, "stop-backfill", "dismiss-backfill")
+	}
 	if paused := g.schedule(func(j *model.NamedJob) bool { return j.Schedule.Paused }); paused.Schedule.Paused && g.percent(85) {
 		j, action = paused, "resume"
 	}
@@ -126,6 +166,8 @@ func (g *generator) runSchedule() string {
 		wall, fields := c.Backfill.NextWall, fmt.Sprint("backfill: true backfill_index: ", near(g, c.Backfill.Index))
 		if len(c.Queued) > 0 && !waiting.Schedule.Paused {
 			wall, fields = c.Queued[0].Wall, fmt.Sprint("interval_ms: ", pick(g, 0, 5000, periodMs))
+		} else if c.Record != nil {
+			return run(waiting, g.nextOfBackfill(c))
 		} else if wall != 0 && wall < c.Backfill.LastWall {
 			fields += fmt.Sprint(" next_wall: ", wall+periodMs)
 		}
@@ -136,7 +178,8 @@ func (g *generator) runSchedule() string {
 		if g.percent(5) {
 			return run(j, g.advance(j.Schedule, g.lastDue(), ""))
 		}
-		return run(j, g.advance(j.Schedule, g.lastDue()-periodMs, "")+fmt.Sprint(" due_wall: ", g.lastDue())+g.submission(j, g.lastDue()))
+		return run(j, g.advance(j.Schedule, g.lastDue()-periodMs, "")+fmt.Sprint(" due_wall: ", g.lastDue())+
+			chainOf(j).period("period", g.lastDue(), g.lastDue())+g.submission(j, g.lastDue()))
 	}
 	if g.percent(55) { // leave time for the runs
 		return pick(g, g.placeExecutors, g.reportExecutors)()
@@ -145,9 +188,14 @@ func (g *generator) runSchedule() string {
 	wall := g.knownDueTime(j)
 	caller, only := g.caller(pick(g, j.Key.Owner, j.Key.Owner, "bob")), g.maybe(30, "only: true")
 	if count := pick[int64](g, 0, 1, 1, 2, 2, 3, 10_001); g.percent(35) {
-		return caller + run(j, fmt.Sprintf("backfill {first_wall: %d last_wall: %d count: %d}", wall, wall+(count-1)*periodMs, count)+only)
+		c, last := chainOf(j), wall+(count-1)*periodMs
+		periods := c.period("first", wall, wall) + c.period("last", last, last)
+		if c.Record != nil {
+			periods += g.maybe(50, "missing: true")
+		}
+		return caller + run(j, fmt.Sprintf("backfill {first_wall: %d last_wall: %d count: %d %s}", wall, last, count, periods)+only)
 	}
-	return caller + run(j, only+g.maybe(70, "past: true")+g.submission(j, wall))
+	return caller + run(j, only+g.maybe(70, "past: true %s", chainOf(j).period("period", wall, wall))+g.submission(j, wall))
 }
 
 func (g *generator) rerun() string {

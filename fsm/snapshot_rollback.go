@@ -57,6 +57,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 			"upgrade all masters, "+
 			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
 	}
+	backup = v.convertedForRestore(backup, r.Wall)
 	t := beginRollback(backup, v, r)
 	if backup.FeatureLevel() < FeatureLevel2 && v.FeatureLevel() >= FeatureLevel2 {
 		t.upgradeToLevel2()

@@ -78,6 +78,7 @@ const (
 	RejectUnknownToken    Rejection = "UNKNOWN_TOKEN"
 	RejectTokenExists     Rejection = "TOKEN_EXISTS"
 	RejectNameTaken       Rejection = "NAME_TAKEN"
+	RejectNoInput         Rejection = "NO_INPUT"
 	RejectUnknownSecret   Rejection = "UNKNOWN_SECRET"
 	RejectTooMany         Rejection = "TOO_MANY"
 	RejectAttempt         Rejection = "STALE_ATTEMPT"
@@ -132,7 +133,8 @@ func (e *RejectedError) Unwrap() error {
 		return ErrConflict
 	case RejectTooMany, RejectQuota:
 		return ErrTooLarge
-	case RejectNone, RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectQueueAccess, RejectFeatureLevel:
+	case RejectNone, RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectQueueAccess, RejectFeatureLevel,
+		RejectNoInput:
 	}
 	return ErrRejected
 }

@@ -113,8 +113,12 @@ func (j *NamedJob) Clone() *NamedJob {
 	if j.Schedule != nil {
 		s := new(*j.Schedule)
 		s.Successors, s.Queued = slices.Clone(s.Successors), slices.Clone(s.Queued)
+		s.AlsoAfter, s.Stopped = slices.Clone(s.AlsoAfter), slices.Clone(s.Stopped)
 		if s.Backfill != nil {
 			s.Backfill = new(*s.Backfill)
+		}
+		if s.Record != nil {
+			s.Record = new(*s.Record) // its methods never modify the ranges in place
 		}
 		c.Schedule = s
 	}
@@ -162,14 +166,20 @@ type Notice struct {
 // Schedule starts a job at the due times of a cron expression. The leader computes the times, because masters may
 // have different time zone data. The FSM only compares them. Times are in ms since 1970.
 type Schedule struct {
-	// After names the predecessor, if the schedule is a later step of a chain. Cron and TimeZone are then copies of the
-	// predecessor's, and NextDueWall is NeverWall. Successors holds the sorted names of the schedules that name this.
+	// After names the first predecessor, if the schedule is a later step of a pipeline, and AlsoAfter the others. Cron
+	// and TimeZone are then copies of the first predecessor's, and NextDueWall is NeverWall. Successors holds the
+	// sorted names of the schedules that name this.
 	After      string
+	AlsoAfter  []string
 	Successors []string
 	// Queued holds the due times that wait for the schedule's present job, in the order of their arrival.
 	Queued []QueuedRun
 	// Backfill is the latest backfill, or nil.
 	Backfill *Backfill
+	// Stopped holds the backfills that have stopped, until they are continued or dismissed. The oldest is first.
+	Stopped []Backfill
+	// Record says what has become of each due time. It is nil exactly below feature level 4.
+	Record *DueRecord
 
 	Cron     string
 	TimeZone string // an IANA name
@@ -219,6 +229,21 @@ const (
 	RunPaused RunState = "PAUSED"
 )
 
+// States that an Outcome or a Backfill can have, but no Run.
+const (
+	// RunQueued means that the due time is in Schedule.Queued.
+	RunQueued RunState = "QUEUED"
+	// RunOutdated means that the step has succeeded, but that an earlier step has run again since.
+	RunOutdated RunState = "OUTDATED"
+	// RunForgotten means that the record does not reach back to the due time.
+	RunForgotten RunState = "FORGOTTEN"
+	// RunStopped means that a user has stopped the backfill.
+	RunStopped RunState = "STOPPED"
+)
+
+// RunFinished is the state of a run that has succeeded.
+const RunFinished = RunState(JobFinished)
+
 // Run is one run of a named job, or consecutive due times that have no run for the same reason.
 type Run struct {
 	ID     JobID // empty if nothing was started
@@ -231,6 +256,9 @@ type Run struct {
 	// Due spans the entry's due times, and DueCount counts them. Both are zero for a run that a user has started.
 	Due      Span
 	DueCount int
+	// Period identifies the due times, also of a run that a user has started. It is zero for a one-off job, and below
+	// feature level 4; see Key.
+	Period Period
 	// ScheduledTime is as in ProcessSpec. Unlike Due, it is also set for a rerun and for `hearth schedule run`.
 	ScheduledTime string
 	// Extra marks a run whose outcome says nothing about the health of the named job. That is a rerun of any due
@@ -280,6 +308,8 @@ type JobEvent struct {
 	Wall    int64
 	// ScheduledTime is that of the run, if it has one. For EventSkipped it is the first due time, in UTC.
 	ScheduledTime string
+	// Due identifies the first due time of EventSkipped, from feature level 4.
+	Due DueKey
 	// Dropped counts the earlier events that were removed from a full queue.
 	Dropped int
 }
@@ -292,6 +322,9 @@ const (
 	SchedulePause  ScheduleAction = "pause"
 	ScheduleResume ScheduleAction = "resume"
 	ScheduleDelete ScheduleAction = "delete"
+	// ScheduleStopBackfill stops the active backfill, and ScheduleDismissBackfill gives up those in Schedule.Stopped.
+	ScheduleStopBackfill    ScheduleAction = "stop-backfill"
+	ScheduleDismissBackfill ScheduleAction = "dismiss-backfill"
 )
 
 // The Cause and the Reason of a due time that a rollback has made uncertain.

@@ -93,9 +93,38 @@ func ParsePeriod(text string, now time.Time) (first, last time.Time, err error) 
 		return at, at, errors.New(`must be a date such as 2027-01-31, or a time such as "2027-01-31 02:00"`)
 	}
 	if !isDate {
+		at = firstIfLocal(text, at, now)
 		return at, at, nil
 	}
 	return startOfDay(at, zone), startOfDay(at.AddDate(0, 0, 1), zone).Add(-time.Millisecond), nil
+}
+
+// firstIfLocal returns the time that a schedule means by text, which parseTime has read as at. The two differ if text
+// has no offset, and the clocks skip or repeat that time.
+func firstIfLocal(text string, at, now time.Time) time.Time {
+	_, offset := now.Zone()
+	reading, _ := parseTime(text, now.In(time.FixedZone("", offset)), nil)
+	if shifted, _ := parseTime(text, now.In(time.FixedZone("", offset+1)), nil); shifted.Equal(reading) {
+		return at
+	}
+	return WhenClockShows(reading.UTC().Add(time.Duration(offset)*time.Second), now.Location())
+}
+
+// WhenClockShows returns the first instant at which the clocks of a zone reach or pass a reading, which is given in
+// UTC. That is when a schedule with a fixed time of day is due.
+func WhenClockShows(reading time.Time, zone *time.Location) time.Time {
+	for period := reading.Add(-Day).In(zone); ; {
+		_, offset := period.Zone()
+		start, end := period.ZoneBounds()
+		at := reading.Add(-time.Duration(offset) * time.Second).In(zone)
+		switch {
+		case !start.IsZero() && at.Before(start):
+			return start
+		case !end.After(period) || at.Before(end): // ZoneBounds can end a leap year one day early
+			return at
+		}
+		period = end
+	}
 }
 
 // startOfDay allows for the zones whose clocks skip midnight.

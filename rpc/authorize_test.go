@@ -115,6 +115,7 @@ Schedules/SetSchedule        m       s o C
 Schedules/ChangeSchedule     m       s o C
 Schedules/RunSchedule        m       s o C
 Schedules/RunScheduleFor     m       s o C
+Schedules/PlanScheduleRun    m       s o C
 Schedules/Schedules          m     v s o C
 Schedules/Schedule           m     v s o C
 Submissions/Rerun            m       s o C

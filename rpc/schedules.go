@@ -32,7 +32,10 @@ type schedulesServer struct {
 func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleRequest) (*pb.SetScheduleResponse, error) {
 	req := api.SetScheduleRequest{
 		Submission: convert.JobSpecFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
-		After: in.GetAfter(),
+		After: in.GetAfter(), AlsoAfter: in.GetAlsoAfter(),
+	}
+	if req.After == "" && len(req.AlsoAfter) > 0 {
+		return nil, fmt.Errorf("%w: also_after adds to after, so name the first predecessor there", model.ErrInvalid)
 	}
 	if req.After != "" && req.Cron+req.TimeZone != "" {
 		return nil, fmt.Errorf("%w: a schedule that runs after another has that one's times and zone: "+
@@ -67,6 +70,10 @@ func (s *schedulesServer) RunScheduleFor(ctx context.Context, in *pb.RunSchedule
 	return convert.RunResponseToProto(out), err
 }
 
+func (s *schedulesServer) PlanScheduleRun(ctx context.Context, in *pb.RunScheduleRequest) (*pb.RunResponse, error) {
+	return s.RunScheduleFor(ctx, in)
+}
+
 func (s *schedulesServer) Schedules(ctx context.Context, in *pb.SchedulesRequest) (*pb.SchedulesView, error) {
 	out, err := s.svc.Schedules(ctx, convert.SchedulesRequestFromProto(in))
 	return convert.SchedulesViewToProto(out), err
@@ -91,6 +98,7 @@ func (c *schedulesClient) SetSchedule(
 ) (api.SetScheduleResponse, error) {
 	in := &pb.SetScheduleRequest{
 		Submission: convert.JobSpecToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone, After: req.After,
+		AlsoAfter: req.AlsoAfter,
 	}
 	out, err := callWrite(withCall(ctx, call), c.pb.SetSchedule, in)
 	return convert.SetScheduleResponseFromProto(out), err
@@ -112,7 +120,11 @@ func (c *schedulesClient) RunSchedule(
 		out, err := callWrite(withCall(ctx, call), c.pb.RunSchedule, in.GetSchedule())
 		return convert.RunResponseFromProto(out), err
 	}
-	out, err := callWrite(withCall(ctx, call), c.pb.RunScheduleFor, in)
+	method := c.pb.RunScheduleFor
+	if req.Missing || req.DryRun {
+		method = c.pb.PlanScheduleRun
+	}
+	out, err := callWrite(withCall(ctx, call), method, in)
 	return convert.RunResponseFromProto(out), err
 }
 

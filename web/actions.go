@@ -24,7 +24,7 @@ type Actions interface {
 	// SetSchedule creates or updates a schedule of the sender.
 	SetSchedule(r *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
 	// RunSchedule is like Rerun for the job of a schedule.
-	RunSchedule(r *http.Request, token, requestID string, req api.RunScheduleRequest) (model.JobID, error)
+	RunSchedule(r *http.Request, token, requestID string, req api.RunScheduleRequest) (api.RunResponse, error)
 	ChangeSchedule(r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error
 	// Webhooks changes nothing, but only the leader knows the state of deliveries.
 	Webhooks(r *http.Request, token string) (api.WebhooksView, error)
@@ -154,11 +154,11 @@ func (h *Handler) rerunJob(w http.ResponseWriter, r *http.Request) error {
 func (h *Handler) runSchedule(w http.ResponseWriter, r *http.Request) error {
 	ref := scheduleRefOf(r)
 	req := api.RunScheduleRequest{Schedule: ref, For: r.Form.Get("for")}
-	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", req)
+	resp, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", req)
 	if err != nil {
 		return refusedError{err, "The job was not started", ref.Path()}
 	}
-	http.Redirect(w, r, jobPath(string(id)), http.StatusSeeOther)
+	http.Redirect(w, r, jobPath(string(resp.ID)), http.StatusSeeOther)
 	return nil
 }
 

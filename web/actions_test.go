@@ -64,9 +64,9 @@ func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req 
 	return resp, k.record(token, "set schedule")
 }
 
-func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, req api.RunScheduleRequest) (model.JobID, error) {
+func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, req api.RunScheduleRequest) (api.RunResponse, error) {
 	k.requestID = requestID
-	return someApp, k.record(token, fmt.Sprint("run ", req.Schedule)+req.For+req.From+req.To)
+	return api.RunResponse{ID: someApp}, k.record(token, fmt.Sprint("run ", req.Schedule)+req.For+req.From+req.To)
 }
 
 func (k *fakeActions) ChangeSchedule(_ *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error {

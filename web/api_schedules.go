@@ -1,6 +1,7 @@
 package web
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/hearthd/hearth/api"
@@ -27,7 +28,10 @@ type ScheduleDetail struct {
 }
 
 func scheduleActions() []model.ScheduleAction {
-	return []model.ScheduleAction{model.SchedulePause, model.ScheduleResume, model.ScheduleDelete}
+	return []model.ScheduleAction{
+		model.SchedulePause, model.ScheduleResume, model.ScheduleDelete,
+		model.ScheduleStopBackfill, model.ScheduleDismissBackfill,
+	}
 }
 
 func (h *Handler) v1Schedules(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
@@ -57,8 +61,13 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if len(in.GetAlsoAfter()) > 0 && s.Cluster.FeatureLevel < api.JoinLevel { // an older leader would drop them
+		return model.RejectFeatureLevel.Err(fmt.Sprintf("also_after needs feature level %d: upgrade all masters, "+
+			"then run `hearth operator upgrade finalize`", api.JoinLevel))
+	}
 	req := api.SetScheduleRequest{
 		Submission: submission, Cron: in.GetCron(), TimeZone: in.GetTimeZone(), After: in.GetAfter(),
+		AlsoAfter: in.GetAlsoAfter(),
 	}
 	resp, err := h.cfg.Actions.SetSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
 	if err != nil {
@@ -101,12 +110,13 @@ func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {
 	in.User, in.Name = ref.User, ref.Name
 	req := api.RunScheduleRequest{
 		Schedule: ref, For: in.GetFor(), From: in.GetFrom(), To: in.GetTo(), Only: in.GetOnly(),
+		Missing: in.GetMissing(), DryRun: in.GetDryRun(),
 	}
-	id, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
+	resp, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, &apiv1.JobRef{Id: string(id)})
+	return writeJSON(w, resp)
 }
 
 func (h *Handler) v1ChangeSchedule(action model.ScheduleAction) func(http.ResponseWriter, *http.Request) error {

@@ -34,7 +34,7 @@ func tone(state string) string {
 	case string(model.JobFinished), string(model.ExecutorExited):
 		return toneSucceeded
 	case string(model.JobWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
-		string(model.WorkerRestarting), string(model.RunActive), string(api.RunQueued):
+		string(model.WorkerRestarting), string(model.RunActive), string(model.RunQueued):
 		return tonePending
 	case string(model.WorkerUnreachable), string(model.WorkerDraining), string(model.WorkerDrained),
 		string(model.ExecutorStuck), string(model.ExecutorDecommissioning),

@@ -22,7 +22,7 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 		"ListResponse": api.JobsResponse{}, "StatusResponse": JobDetail{}, "Explanation": api.Why{}, "Submission": api.SubmissionView{},
 		"ListSchedulesResponse": api.SchedulesView{}, "ScheduleStatusResponse": ScheduleDetail{}, "SetScheduleResponse": api.SetScheduleResponse{},
 		"ListWebhooksResponse": api.WebhooksView{}, "ListWorkersResponse": WorkersView{},
-		"JobRef": apiv1.JobRef{}, "ChangeScheduleResponse": apiv1.ChangeScheduleResponse{},
+		"JobRef": apiv1.JobRef{}, "RunScheduleResponse": api.RunResponse{}, "ChangeScheduleResponse": apiv1.ChangeScheduleResponse{},
 	}
 	s := scheduleFake()
 	s.waiting = []api.Why{fakeWhy(nightly, "nightly", true)}

@@ -251,30 +251,28 @@ func withBlocked(troubled, schedules []api.ScheduleView) []api.ScheduleView {
 	return troubled
 }
 
-// troubledSchedules returns the schedules with a failed or skipped run, for one owner or, if that is nil, for all.
-// Each has only that run.
+// troubledSchedules returns the schedules with trouble or a stopped backfill, for one owner or, if that is nil, for
+// all. Each has only what attention.FailingSchedules reads.
 func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) {
 	for _, j := range s.NamedJobs {
-		if j.Schedule == nil || j.Trouble == "" {
+		isOthers := owner != nil && j.Key.Owner != owner.Principal
+		if j.Schedule == nil || isOthers {
 			continue
 		}
-		if owner != nil && j.Key.Owner != owner.Principal {
-			continue
+		_, trouble := j.Standing()
+		v := api.ScheduleView{
+			Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue, Paused: j.Schedule.Paused,
+			Trouble: api.DueViewOf(j, trouble, model.DueKey.String), Daily: trouble.Period.Key.IsDate(),
 		}
-		for _, run := range slices.Backward(j.LatestRuns(api.MaxListedRuns)) {
-			// The queue is the run's, because it decides who may read the reason.
-			candidate := []api.ScheduleView{{
-				Name: j.Key.Name, User: j.Key.Owner, Queue: run.Queue, Paused: j.Schedule.Paused,
-				Runs: []api.RunView{{
-					ID: run.ID, State: run.State, Reason: run.Reason, DueCount: run.DueCount, Extra: run.Extra,
-					StoppedBy: run.StoppedBy,
-					LastDueAt: model.RFC3339(run.Due.LastWall), EndedAt: model.RFC3339(run.EndedWall),
-				}},
-			}}
-			if len(attention.FailingSchedules(candidate)) > 0 {
-				out = append(out, candidate...)
-				break
-			}
+		if v.Trouble != nil {
+			v.Queue = v.Trouble.Queue // it decides who may read the reason
+		}
+		for _, b := range j.Schedule.Stopped {
+			v.StoppedBackfills = append(v.StoppedBackfills,
+				api.BackfillViewOf(v.Name, &b, model.DueKey.String, model.DueKey.String))
+		}
+		if v.Trouble != nil || len(v.StoppedBackfills) > 0 {
+			out = append(out, v)
 		}
 	}
 	return out

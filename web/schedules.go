@@ -191,7 +191,7 @@ func runMark(state model.RunState) string {
 	return cmp.Or(map[model.RunState]string{
 		model.RunState(model.JobFinished): "✓", model.RunState(model.JobFailed): "✕",
 		model.RunState(model.JobKilled): "■", model.RunActive: "…",
-		model.RunSkipped: "»", model.RunMissed: "!", model.RunPaused: "‖", api.RunQueued: "⋯",
+		model.RunSkipped: "»", model.RunMissed: "!", model.RunPaused: "‖", model.RunQueued: "⋯",
 	}[state], "?")
 }
 

@@ -110,6 +110,7 @@ func TestSchedules_FailureIsOnTheFirstPageOfMany(t *testing.T) {
 	s.schedules[999].Runs = []api.RunView{
 		{ID: someApp, State: model.RunActive}, {State: model.RunPaused}, {ID: doneApp, State: "FAILED", EndedAt: "2026-11-30T11:00:00.000Z"},
 	}
+	s.schedules[999].Trouble = &api.DueView{ID: doneApp, State: "FAILED"}
 	page := get(t, handlerOf(s), "/schedules")
 	wants(t, page, "job-999", "a run is active", "1–50 of 1\u202f000")
 	lacks(t, page, "job-49<")

@@ -1,70 +1,56 @@
 package attention
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/model"
 )
 
-// FailingSchedules returns the schedules that have had a failed run or a due time without a run, and no success
-// since, and those with Problems. Extra runs do not count. It leaves out the schedules that are paused, and returns
-// at most MaxPerKind items and one that counts the rest.
+// FailingSchedules returns the schedules that have Trouble or Problems, unless they are paused, and those with a
+// backfill that a failure has stopped. It returns at most MaxPerKind items and one that counts the rest.
 func FailingSchedules(schedules []api.ScheduleView) []Item {
 	// The later steps of one failure must not crowd out another failure.
-	stopped := func(s api.ScheduleView) bool { return len(s.Runs) > 0 && s.Runs[0].StoppedBy != "" }
+	stopped := func(s api.ScheduleView) bool { return s.Trouble != nil && s.Trouble.StoppedBy != "" }
 	if slices.ContainsFunc(schedules, stopped) {
 		later := slices.DeleteFunc(slices.Clone(schedules), func(s api.ScheduleView) bool { return !stopped(s) })
 		schedules = append(slices.DeleteFunc(slices.Clone(schedules), stopped), later...)
 	}
 	return bounded(schedules, ScheduleFailing, func(s *api.ScheduleView) (Item, bool) {
-		if s.Paused {
-			return Item{}, false
+		item := Item{Name: s.Name, User: s.User, Queue: s.Queue}
+		// The due times that a wrong clock has passed must not hide the remedy.
+		ahead := len(s.Problems) > 0 && strings.HasPrefix(s.Problems[0], api.ScheduleAheadOfClock)
+		backfill := slices.IndexFunc(s.StoppedBackfills, api.BackfillView.Failed)
+		switch {
+		case s.Trouble != nil && !s.Paused && !ahead:
+			item.Subject, item.Since, item.Reason = string(s.Trouble.ID), s.Trouble.Since, s.Trouble.Reason
+			item.Text = describeTrouble(s.Trouble, s.Daily)
+		case len(s.Problems) > 0 && !s.Paused:
+			item.Text, item.Reason = "its next run cannot start", s.Problems[0]
+		case backfill >= 0:
+			b := s.StoppedBackfills[backfill]
+			item.Subject, item.Text = string(b.StoppedByRun), "its backfill "+b.Describe()
+			item.Reason = fmt.Sprintf("to continue, use `%s`", b.Continuation(s.User))
 		}
-		runs := s.Runs
-		if len(s.Problems) > 0 && strings.HasPrefix(s.Problems[0], api.ScheduleAheadOfClock) {
-			runs = nil // the due times that a wrong clock has passed must not hide the remedy
-		}
-		for _, run := range runs {
-			if run.Extra {
-				continue
-			}
-			if run.State == model.RunState(model.JobFinished) {
-				break
-			}
-			if text := describeTrouble(run); text != "" {
-				at := parseTime(cmp.Or(run.EndedAt, run.LastDueAt))
-				return Item{
-					Subject: string(run.ID), Name: s.Name, User: s.User, Queue: s.Queue,
-					Since: model.RFC3339(at.UnixMilli()), Text: text, Reason: run.Reason,
-				}, true
-			}
-		}
-		if len(s.Problems) == 0 {
-			return Item{}, false
-		}
-		return Item{
-			Name: s.Name, User: s.User, Queue: s.Queue, Text: "its next run cannot start", Reason: s.Problems[0],
-		}, true
+		return item, item.Text != ""
 	})
 }
 
-// describeTrouble returns "" if nothing went wrong.
-func describeTrouble(run api.RunView) string {
-	hasNoRun := run.State == model.RunSkipped || run.State == model.RunMissed
-	switch state := model.JobState(run.State); {
-	case state == model.JobFailed || state == model.JobUnknown:
+func describeTrouble(due *api.DueView, daily bool) string {
+	hasDate := daily && !due.ByHand
+	switch {
+	case due.ID != "" && hasDate:
+		return fmt.Sprintf("its run for %s failed", due.Due)
+	case due.ID != "":
 		return "its last run failed"
-	case hasNoRun && run.DueCount > 1:
-		return fmt.Sprintf("%d scheduled runs in a row did not start", run.DueCount)
-	case hasNoRun:
-		return "a scheduled run did not start"
+	case due.Count > 1:
+		return fmt.Sprintf("%d scheduled runs in a row did not start", due.Count)
+	case hasDate:
+		return fmt.Sprintf("its run for %s did not start", due.Due)
 	}
-	return ""
+	return "a scheduled run did not start"
 }
 
 // parseTime returns the zero time for "".

@@ -1,6 +1,7 @@
 package attention
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,26 +12,41 @@ import (
 func TestList_FailingSchedules(t *testing.T) {
 	const threeSkipped = "SCHEDULE_FAILING : 3 scheduled runs in a row did not start [busy]"
 	t.Parallel()
-	failed := api.RunView{ID: "r", State: "FAILED", EndedAt: "2026-03-01T02:00:00.000Z", Reason: "exit code 1"}
-	skipped := api.RunView{State: model.RunSkipped, DueCount: 3, LastDueAt: "2026-03-01T03:00:00+01:00", Reason: "busy"}
+	failed := model.Run{ID: "r", State: "FAILED", EndedWall: 1772330400000, Reason: "exit code 1"}
+	skipped := model.Run{State: model.RunSkipped, DueCount: 3, Due: model.Span{FirstWall: 1772330400000, LastWall: 1772337600000}, Reason: "busy"}
+	trouble := func(latestFirst ...model.Run) *api.DueView {
+		slices.Reverse(latestFirst)
+		j := &model.NamedJob{Schedule: &model.Schedule{}, Runs: latestFirst}
+		_, o := j.Standing()
+		return api.DueViewOf(j, o, model.DueKey.String)
+	}
+	backfill := func(state model.RunState) []api.BackfillView {
+		return []api.BackfillView{{Step: "a", State: state, Started: 1, Count: 2, Current: "x", From: "x", To: "y", StoppedBy: "b", StoppedByRun: "r"}}
+	}
 	for name, tc := range map[string]struct {
 		schedule api.ScheduleView
 		want     string
 	}{
-		"never ran":    {api.ScheduleView{}, ""},
-		"killed":       {api.ScheduleView{Runs: []api.RunView{{State: "KILLED", EndedAt: failed.EndedAt}}}, ""},
-		"failed":       {api.ScheduleView{Runs: []api.RunView{{State: model.RunActive}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
-		"skipped":      {api.ScheduleView{Runs: []api.RunView{skipped, failed}}, threeSkipped},
-		"cannot start": {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
+		"stopped backfill": {
+			api.ScheduleView{User: "ann", Paused: true, StoppedBackfills: backfill("FAILED")},
+			"SCHEDULE_FAILING r: its backfill has stopped at x (1 of 2), for which b is FAILED (r) " +
+				"[to continue, use `hearth schedule run a --user ann --from x --to y --missing`]",
+		},
+		"backfill stopped by a user": {api.ScheduleView{StoppedBackfills: backfill(model.RunStopped)}, ""},
+		"never ran":                  {api.ScheduleView{}, ""},
+		"killed":                     {api.ScheduleView{Trouble: trouble(model.Run{State: "KILLED", ID: "k"})}, ""},
+		"failed":                     {api.ScheduleView{Trouble: trouble(model.Run{State: model.RunActive}, failed)}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
+		"skipped":                    {api.ScheduleView{Trouble: trouble(skipped, failed)}, threeSkipped},
+		"cannot start":               {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
 		"wrong clock": {
-			api.ScheduleView{Problems: []string{api.ScheduleAheadOfClock}, Runs: []api.RunView{skipped}},
+			api.ScheduleView{Problems: []string{api.ScheduleAheadOfClock}, Trouble: trouble(skipped)},
 			"SCHEDULE_FAILING : its next run cannot start [the schedule is ahead of the clock]",
 		},
-		"paused":          {api.ScheduleView{Paused: true, Runs: []api.RunView{failed}}, ""},
-		"slow run ended":  {api.ScheduleView{Runs: []api.RunView{skipped, {State: "FINISHED"}}}, threeSkipped},
-		"recovered":       {api.ScheduleView{Runs: []api.RunView{{State: "FINISHED"}, failed}}, ""},
-		"backfilled":      {api.ScheduleView{Runs: []api.RunView{{State: "FINISHED", Extra: true}, failed}}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
-		"backfill failed": {api.ScheduleView{Runs: []api.RunView{{State: "FAILED", Extra: true}, {State: "FINISHED"}}}, ""},
+		"paused":          {api.ScheduleView{Paused: true, Trouble: trouble(failed)}, ""},
+		"slow run ended":  {api.ScheduleView{Trouble: trouble(skipped, model.Run{State: "FINISHED"})}, threeSkipped},
+		"recovered":       {api.ScheduleView{Trouble: trouble(model.Run{State: "FINISHED"}, failed)}, ""},
+		"backfilled":      {api.ScheduleView{Trouble: trouble(model.Run{State: "FINISHED", Extra: true}, failed)}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
+		"backfill failed": {api.ScheduleView{Trouble: trouble(model.Run{State: "FAILED", Extra: true}, model.Run{State: "FINISHED"})}, ""},
 	} {
 		r := newRig()
 		r.schedules = []api.ScheduleView{tc.schedule}

@@ -774,6 +774,7 @@ func RunFromProto(source *v1.Run) model.Run {
 		modelRun.Cause = model.Rejection((*source).Cause)
 		modelRun.Due = pReplogv1SpanToModelSpan((*source).Due)
 		modelRun.DueCount = decodeInt64((*source).DueCount)
+		modelRun.Period = decodePeriod((*source).Period)
 		modelRun.ScheduledTime = (*source).ScheduledTime
 		modelRun.Extra = (*source).Extra
 		modelRun.Late = (*source).Late
@@ -805,6 +806,7 @@ func RunToProto(source model.Run) *v1.Run {
 	replogv1Run.Only = source.Only
 	replogv1Run.StoppedBy = source.StoppedBy
 	replogv1Run.StoppedByRun = modelJobIDToString(source.StoppedByRun)
+	replogv1Run.Period = encodePeriod(source.Period)
 	return &replogv1Run
 }
 
@@ -1201,6 +1203,27 @@ func modelArtifactToPReplogv1Artifact(source model.Artifact) *v1.Artifact {
 	return &replogv1Artifact
 }
 
+func modelBackfillToPReplogv1Backfill(source model.Backfill) *v1.Backfill {
+	var replogv1Backfill v1.Backfill
+	replogv1Backfill.Index = source.Index
+	replogv1Backfill.State = string(source.State)
+	replogv1Backfill.CurrentWall = source.CurrentWall
+	replogv1Backfill.NextWall = source.NextWall
+	replogv1Backfill.LastWall = source.LastWall
+	replogv1Backfill.Count = encodeInt64(source.Count)
+	replogv1Backfill.Started = encodeInt64(source.Started)
+	replogv1Backfill.Only = source.Only
+	replogv1Backfill.StoppedBy = source.StoppedBy
+	replogv1Backfill.StoppedByRun = modelJobIDToString(source.StoppedByRun)
+	replogv1Backfill.Current = modelDueKeyToInt64(source.Current)
+	replogv1Backfill.Next = modelDueKeyToInt64(source.Next)
+	replogv1Backfill.Last = modelDueKeyToInt64(source.Last)
+	replogv1Backfill.End = modelDueKeyToInt64(source.End)
+	replogv1Backfill.Missing = source.Missing
+	replogv1Backfill.First = modelDueKeyToInt64(source.First)
+	return &replogv1Backfill
+}
+
 func modelBatchIndexToPReplogv1BatchIndex(source model.BatchIndex) *v1.BatchIndex {
 	var replogv1BatchIndex v1.BatchIndex
 	replogv1BatchIndex.Index = encodeInt32(source.Index)
@@ -1223,6 +1246,10 @@ func modelCommandToPReplogv1ProcessCommand(source model.Command) *v1.ProcessComm
 	replogv1ProcessCommand.Env = source.Env
 	replogv1ProcessCommand.Dir = source.Dir
 	return &replogv1ProcessCommand
+}
+
+func modelDueKeyToInt64(source model.DueKey) int64 {
+	return int64(source)
 }
 
 func modelExclusionScopeToPReplogv1ExclusionScope(source model.ExclusionScope) *v1.ExclusionScope {
@@ -1342,6 +1369,7 @@ func modelJobEventToPReplogv1JobEvent(source model.JobEvent) *v1.JobEvent {
 	replogv1JobEvent.Wall = source.Wall
 	replogv1JobEvent.Dropped = encodeInt64(source.Dropped)
 	replogv1JobEvent.ScheduledTime = source.ScheduledTime
+	replogv1JobEvent.Due = modelDueKeyToInt64(source.Due)
 	return &replogv1JobEvent
 }
 
@@ -1355,6 +1383,17 @@ func modelNoticeToPReplogv1Notice(source model.Notice) *v1.Notice {
 	replogv1Notice.Webhook = source.Webhook
 	replogv1Notice.Tick = source.Tick
 	return &replogv1Notice
+}
+
+func modelOutcomeToPReplogv1Outcome(source model.Outcome) *v1.Outcome {
+	var replogv1Outcome v1.Outcome
+	replogv1Outcome.Period = encodePeriod(source.Period)
+	replogv1Outcome.State = string(source.State)
+	replogv1Outcome.Cause = string(source.Cause)
+	replogv1Outcome.StoppedBy = source.StoppedBy
+	replogv1Outcome.Job = modelJobIDToString(source.Job)
+	replogv1Outcome.Owed = source.Owed
+	return &replogv1Outcome
 }
 
 func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.ProcessSpec {
@@ -1411,6 +1450,9 @@ func modelQueuedRunToPReplogv1QueuedRun(source model.QueuedRun) *v1.QueuedRun {
 	replogv1QueuedRun.Wall = source.Wall
 	replogv1QueuedRun.TimeZone = source.TimeZone
 	replogv1QueuedRun.Scheduled = source.Scheduled
+	replogv1QueuedRun.Period = encodePeriod(source.Period)
+	replogv1QueuedRun.BackfillIndex = source.BackfillIndex
+	replogv1QueuedRun.Only = source.Only
 	return &replogv1QueuedRun
 }
 
@@ -1463,6 +1505,12 @@ func pModelBackfillToPReplogv1Backfill(source *model.Backfill) *v1.Backfill {
 		replogv1Backfill.Only = (*source).Only
 		replogv1Backfill.StoppedBy = (*source).StoppedBy
 		replogv1Backfill.StoppedByRun = modelJobIDToString((*source).StoppedByRun)
+		replogv1Backfill.Current = modelDueKeyToInt64((*source).Current)
+		replogv1Backfill.Next = modelDueKeyToInt64((*source).Next)
+		replogv1Backfill.Last = modelDueKeyToInt64((*source).Last)
+		replogv1Backfill.End = modelDueKeyToInt64((*source).End)
+		replogv1Backfill.Missing = (*source).Missing
+		replogv1Backfill.First = modelDueKeyToInt64((*source).First)
 		pReplogv1Backfill = &replogv1Backfill
 	}
 	return pReplogv1Backfill
@@ -1541,6 +1589,22 @@ func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
 	return pReplogv1Drain
 }
 
+func pModelDueRecordToPReplogv1DueRecord(source *model.DueRecord) *v1.DueRecord {
+	var pReplogv1DueRecord *v1.DueRecord
+	if source != nil {
+		var replogv1DueRecord v1.DueRecord
+		replogv1DueRecord.Daily = (*source).Daily
+		if (*source).Ranges != nil {
+			replogv1DueRecord.Ranges = make([]*v1.Outcome, len((*source).Ranges))
+			for i := 0; i < len((*source).Ranges); i++ {
+				replogv1DueRecord.Ranges[i] = modelOutcomeToPReplogv1Outcome((*source).Ranges[i])
+			}
+		}
+		pReplogv1DueRecord = &replogv1DueRecord
+	}
+	return pReplogv1DueRecord
+}
+
 func pModelEventLogToPReplogv1EventLog(source *model.EventLog) *v1.EventLog {
 	var pReplogv1EventLog *v1.EventLog
 	if source != nil {
@@ -1616,6 +1680,14 @@ func pModelScheduleToPReplogv1Schedule(source *model.Schedule) *v1.Schedule {
 			}
 		}
 		replogv1Schedule.Backfill = pModelBackfillToPReplogv1Backfill((*source).Backfill)
+		replogv1Schedule.AlsoAfter = (*source).AlsoAfter
+		replogv1Schedule.Record = pModelDueRecordToPReplogv1DueRecord((*source).Record)
+		if (*source).Stopped != nil {
+			replogv1Schedule.Stopped = make([]*v1.Backfill, len((*source).Stopped))
+			for j := 0; j < len((*source).Stopped); j++ {
+				replogv1Schedule.Stopped[j] = modelBackfillToPReplogv1Backfill((*source).Stopped[j])
+			}
+		}
 		pReplogv1Schedule = &replogv1Schedule
 	}
 	return pReplogv1Schedule
@@ -1656,12 +1728,41 @@ func pReplogv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
 	return modelArtifact
 }
 
+func pReplogv1BackfillToModelBackfill(source *v1.Backfill) model.Backfill {
+	var modelBackfill model.Backfill
+	if source != nil {
+		modelBackfill.Index = (*source).Index
+		modelBackfill.State = model.RunState((*source).State)
+		modelBackfill.Current = model.DueKey((*source).Current)
+		modelBackfill.Next = model.DueKey((*source).Next)
+		modelBackfill.First = model.DueKey((*source).First)
+		modelBackfill.Last = model.DueKey((*source).Last)
+		modelBackfill.End = model.DueKey((*source).End)
+		modelBackfill.Missing = (*source).Missing
+		modelBackfill.CurrentWall = (*source).CurrentWall
+		modelBackfill.NextWall = (*source).NextWall
+		modelBackfill.LastWall = (*source).LastWall
+		modelBackfill.Count = decodeInt64((*source).Count)
+		modelBackfill.Started = decodeInt64((*source).Started)
+		modelBackfill.Only = (*source).Only
+		modelBackfill.StoppedBy = (*source).StoppedBy
+		modelBackfill.StoppedByRun = model.JobID((*source).StoppedByRun)
+	}
+	return modelBackfill
+}
+
 func pReplogv1BackfillToPModelBackfill(source *v1.Backfill) *model.Backfill {
 	var pModelBackfill *model.Backfill
 	if source != nil {
 		var modelBackfill model.Backfill
 		modelBackfill.Index = (*source).Index
 		modelBackfill.State = model.RunState((*source).State)
+		modelBackfill.Current = model.DueKey((*source).Current)
+		modelBackfill.Next = model.DueKey((*source).Next)
+		modelBackfill.First = model.DueKey((*source).First)
+		modelBackfill.Last = model.DueKey((*source).Last)
+		modelBackfill.End = model.DueKey((*source).End)
+		modelBackfill.Missing = (*source).Missing
 		modelBackfill.CurrentWall = (*source).CurrentWall
 		modelBackfill.NextWall = (*source).NextWall
 		modelBackfill.LastWall = (*source).LastWall
@@ -1764,6 +1865,22 @@ func pReplogv1DrainToPModelDrain(source *v1.Drain) *model.Drain {
 		pModelDrain = &modelDrain
 	}
 	return pModelDrain
+}
+
+func pReplogv1DueRecordToPModelDueRecord(source *v1.DueRecord) *model.DueRecord {
+	var pModelDueRecord *model.DueRecord
+	if source != nil {
+		var modelDueRecord model.DueRecord
+		modelDueRecord.Daily = (*source).Daily
+		if (*source).Ranges != nil {
+			modelDueRecord.Ranges = make([]model.Outcome, len((*source).Ranges))
+			for i := 0; i < len((*source).Ranges); i++ {
+				modelDueRecord.Ranges[i] = pReplogv1OutcomeToModelOutcome((*source).Ranges[i])
+			}
+		}
+		pModelDueRecord = &modelDueRecord
+	}
+	return pModelDueRecord
 }
 
 func pReplogv1EventLogToPModelEventLog(source *v1.EventLog) *model.EventLog {
@@ -1926,6 +2043,7 @@ func pReplogv1JobEventToModelJobEvent(source *v1.JobEvent) model.JobEvent {
 		modelJobEvent.Reason = (*source).Reason
 		modelJobEvent.Wall = (*source).Wall
 		modelJobEvent.ScheduledTime = (*source).ScheduledTime
+		modelJobEvent.Due = model.DueKey((*source).Due)
 		modelJobEvent.Dropped = decodeInt64((*source).Dropped)
 	}
 	return modelJobEvent
@@ -1939,6 +2057,19 @@ func pReplogv1NoticeToModelNotice(source *v1.Notice) model.Notice {
 		modelNotice.Tick = (*source).Tick
 	}
 	return modelNotice
+}
+
+func pReplogv1OutcomeToModelOutcome(source *v1.Outcome) model.Outcome {
+	var modelOutcome model.Outcome
+	if source != nil {
+		modelOutcome.Period = decodePeriod((*source).Period)
+		modelOutcome.State = model.RunState((*source).State)
+		modelOutcome.Cause = model.Rejection((*source).Cause)
+		modelOutcome.StoppedBy = (*source).StoppedBy
+		modelOutcome.Job = model.JobID((*source).Job)
+		modelOutcome.Owed = (*source).Owed
+	}
+	return modelOutcome
 }
 
 func pReplogv1OwnSettingsToPModelOwnSettings(source *v1.OwnSettings) *model.OwnSettings {
@@ -2035,6 +2166,9 @@ func pReplogv1QueuedRunToModelQueuedRun(source *v1.QueuedRun) model.QueuedRun {
 		modelQueuedRun.Wall = (*source).Wall
 		modelQueuedRun.TimeZone = (*source).TimeZone
 		modelQueuedRun.Scheduled = (*source).Scheduled
+		modelQueuedRun.Period = decodePeriod((*source).Period)
+		modelQueuedRun.BackfillIndex = (*source).BackfillIndex
+		modelQueuedRun.Only = (*source).Only
 	}
 	return modelQueuedRun
 }
@@ -2044,6 +2178,7 @@ func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
 	if source != nil {
 		var modelSchedule model.Schedule
 		modelSchedule.After = (*source).After
+		modelSchedule.AlsoAfter = (*source).AlsoAfter
 		modelSchedule.Successors = (*source).Successors
 		if (*source).Queued != nil {
 			modelSchedule.Queued = make([]model.QueuedRun, len((*source).Queued))
@@ -2052,6 +2187,13 @@ func pReplogv1ScheduleToPModelSchedule(source *v1.Schedule) *model.Schedule {
 			}
 		}
 		modelSchedule.Backfill = pReplogv1BackfillToPModelBackfill((*source).Backfill)
+		if (*source).Stopped != nil {
+			modelSchedule.Stopped = make([]model.Backfill, len((*source).Stopped))
+			for j := 0; j < len((*source).Stopped); j++ {
+				modelSchedule.Stopped[j] = pReplogv1BackfillToModelBackfill((*source).Stopped[j])
+			}
+		}
+		modelSchedule.Record = pReplogv1DueRecordToPModelDueRecord((*source).Record)
 		modelSchedule.Cron = (*source).Cron
 		modelSchedule.TimeZone = (*source).TimeZone
 		modelSchedule.Paused = (*source).Paused

@@ -192,3 +192,21 @@ func mapOrNil[K comparable, V, P any](list []P, entry func(P) (K, V)) map[K]V {
 	}
 	return toMap(list, entry)
 }
+
+// encodePeriod omits the zero value, so that the records of earlier feature levels keep their hashes.
+func encodePeriod(p model.Period) *replogv1.Period {
+	if p == (model.Period{}) {
+		return nil
+	}
+	return &replogv1.Period{Key: int64(p.Key), End: int64(p.End)}
+}
+
+func decodePeriod(p *replogv1.Period) model.Period {
+	return model.Period{Key: model.DueKey(p.GetKey()), End: model.DueKey(p.GetEnd())}
+}
+
+// PeriodToProto returns nil for the zero value.
+func PeriodToProto(p model.Period) *replogv1.Period { return encodePeriod(p) }
+
+// PeriodFromProto returns the zero value for nil.
+func PeriodFromProto(p *replogv1.Period) model.Period { return decodePeriod(p) }

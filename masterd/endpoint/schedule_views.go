@@ -110,9 +110,7 @@ func (vs *Views) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView
 	}
 	view := vs.scheduleView(who, j, model.MaxRuns)
 	view.Problems = append(view.Problems, vs.checker(v).problemsFor(who, j)...)
-	if table, err := recurring.NewTimetable(j); err == nil { // the error is among the problems
-		view.Chain = chainView(v, j, table.Format)
-	}
+	view.Chain = vs.chainView(v, who, j)
 	return view, nil
 }
 
@@ -129,45 +127,77 @@ func (vs *Views) describeSchedule(j *model.NamedJob, runs int, now int64) api.Sc
 		Version: api.ViewVersion, Name: j.Key.Name, User: j.Key.Owner, Queue: j.Queue,
 		Cron: s.Cron, After: s.After, TimeZone: s.TimeZone, Paused: s.Paused, Notify: j.Notify,
 		SubmittedAt: model.RFC3339(s.SubmittedWall), LastSuccessAt: model.RFC3339(j.LastSuccessWall),
-		Next: []string{}, Queued: []string{}, Problems: []string{}, Runs: []api.RunView{},
+		Next: []string{}, Queued: []string{}, Problems: []string{}, Runs: []api.RunView{}, Failed: []string{},
+		Predecessors: append([]string{}, s.Predecessors()...),
 	}
 	view.Kind, view.DeployMode = submittedKind(s.Kind, s.Submission)
-	format := model.RFC3339
-	if table, err := recurring.NewTimetable(j); err != nil {
-		view.Problems = append(view.Problems, err.Error())
-	} else {
-		format = table.Format
-		if recurring.AheadOfClock(s, now) {
-			view.Problems = append(view.Problems, table.ClockProblem())
-		}
-		hasTimes := !s.Paused && s.After == ""
-		for due := s.NextDueWall; hasTimes && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
-			view.Next = append(view.Next, format(due))
+	table, err := recurring.NewTimetable(j)
+	if err != nil {
+		view.Problems, table = append(view.Problems, err.Error()), recurring.TimetableInUTC(j)
+	} else if recurring.AheadOfClock(s, now) {
+		view.Problems = append(view.Problems, table.ClockProblem())
+	}
+	hasTimes := !s.Paused && s.After == "" && err == nil
+	for due := s.NextDueWall; hasTimes && len(view.Next) < nextDueTimes; due = table.Next(max(due, now)) {
+		view.Next = append(view.Next, table.Format(due))
+	}
+	view.Daily, view.StoppedBackfills = table.Daily(), stoppedBackfills(j, table)
+	if s.Backfill != nil {
+		view.Backfill = new(backfillView(j, s.Backfill, table))
+	}
+	latest, trouble := j.Standing()
+	view.Latest, view.Trouble = api.DueViewOf(j, latest, table.Label), api.DueViewOf(j, trouble, table.Label)
+	failed := s.Record.FailedTimes()
+	view.FailedCount = len(failed)
+	for i, key := range failed {
+		if i == 0 || i > len(failed)-api.MaxListedRuns {
+			view.Failed = append(view.Failed, table.Label(key))
 		}
 	}
-	view.Backfill = backfillView(s.Backfill, format)
 	for _, q := range s.Queued {
-		view.Queued = append(view.Queued, format(q.Wall))
+		view.Queued = append(view.Queued, table.FormatDue(q.Wall, q.Key()))
 	}
 	for _, r := range slices.Backward(j.LatestRuns(runs)) {
-		run := api.RunView{
-			ID: r.ID, State: r.State, Extra: r.Extra, DueAt: r.ScheduledTime, DueCount: r.DueCount,
-			SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
-			EndedAt: model.RFC3339(r.EndedWall), StoppedBy: r.StoppedBy, StoppedByRun: r.StoppedByRun,
-		}
-		if r.ID == "" {
-			run.DueAt = format(r.DueWall())
-		}
-		if r.DueCount > 0 {
-			run.DueAt, run.LastDueAt = format(r.Due.FirstWall), format(r.Due.LastWall)
-		}
-		view.Runs = append(view.Runs, run)
+		view.Runs = append(view.Runs, describeRun(r, table))
 	}
 	return view
 }
 
+func describeRun(r model.Run, table recurring.Timetable) api.RunView {
+	run := api.RunView{
+		ID: r.ID, State: r.State, Extra: r.Extra, DueAt: r.ScheduledTime, DueCount: r.DueCount,
+		SubmittedAt: model.RFC3339(r.SubmittedWall), StartedAt: model.RFC3339(r.StartedWall),
+		EndedAt: model.RFC3339(r.EndedWall), StoppedBy: r.StoppedBy, StoppedByRun: r.StoppedByRun,
+	}
+	key := r.Key()
+	if r.DueCount > 1 && r.Period.Key == 0 {
+		key = model.DueKey(r.Due.FirstWall)
+	}
+	if key > 0 {
+		run.Due = table.Label(key)
+	}
+	if r.ID == "" {
+		run.DueAt = table.FormatDue(cmp.Or(r.Due.FirstWall, r.DueWall()), key)
+	}
+	if r.DueCount == 1 {
+		run.LastDueAt = run.DueAt
+	} else if r.DueCount > 1 {
+		run.LastDueAt = table.Format(r.Due.LastWall)
+	}
+	return run
+}
+
 // completeRuns returns a copy of a result of describeSchedule, with the reason and the duration of each run.
 func completeRuns(v *fsm.View, view api.ScheduleView, who api.Reader, j *model.NamedJob, now int64) api.ScheduleView {
+	forReader := func(due *api.DueView) *api.DueView {
+		if due == nil {
+			return nil
+		}
+		own := *due
+		own.Reason = who.Reason(api.Ownership{User: j.Key.Owner, Queue: own.Queue}, explain.NameWorkers(v, own.Reason))
+		return &own
+	}
+	view.Latest, view.Trouble = forReader(view.Latest), forReader(view.Trouble)
 	view.Runs = slices.Clone(view.Runs)
 	entries := j.LatestRuns(len(view.Runs))
 	for i := range view.Runs {

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -74,6 +75,13 @@ func (s *ScheduleService) SetSchedule(
 		Submission: codec.SpecToProto(submission), Cron: strings.Join(strings.Fields(req.Cron), " "),
 	}
 	set.After = model.TrimText(req.After, model.MaxNameBytes)
+	for _, name := range req.AlsoAfter {
+		name = model.TrimText(name, model.MaxNameBytes)
+		isNew := name != set.GetAfter() && !slices.Contains(set.AlsoAfter, name)
+		if isNew && len(set.AlsoAfter) < model.MaxPredecessors { // with After, the FSM then sees too many
+			set.AlsoAfter = append(set.AlsoAfter, name)
+		}
+	}
 	var old *model.NamedJob
 	res, err := s.commit(ctx, call, func() (_ *replogv1.Command, err error) {
 		if set.GetAfter() == "" {
@@ -82,7 +90,7 @@ func (s *ScheduleService) SetSchedule(
 		if err != nil {
 			return nil, err
 		}
-		old, set.Advance, err = s.planSubmission(ctx, key, set)
+		old, err = s.planSubmission(ctx, key, set)
 		return &replogv1.Command{Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}, err
 	})
 	if err != nil {
@@ -134,27 +142,24 @@ func (s *ScheduleService) checkSubmission(
 	return s.Secrets.encryptKnownKeys(ctx, call, spec)
 }
 
-// planSubmission returns the job's current schedule, if any, and the move to the new one. If new times would cost a
-// due time its run, it first gives the leader loop a moment to start that.
+// planSubmission completes set, and returns the job's current schedule, if any. If new times would cost a due time its
+// run, it first gives the leader loop a moment to start that.
 func (s *ScheduleService) planSubmission(
 	ctx context.Context, key model.JobKey, set *replogv1.SetSchedule,
-) (*model.NamedJob, *replogv1.Advance, error) {
+) (*model.NamedJob, error) {
 	for began := time.Now(); ; {
-		j, ok := s.Views.View().NamedJob(key)
+		v := s.Views.View()
+		j, ok := v.NamedJob(key)
 		if !ok || j.Schedule == nil {
 			j = nil
 		}
-		now := s.Views.Wall().UnixMilli()
-		advance, err := recurring.SubmitStep(j, now), error(nil)
-		if set.GetAfter() == "" {
-			advance, err = recurring.Submit(j, set.GetCron(), set.GetTimeZone(), now)
-		}
-		losesRun := advance.GetPassed() != nil && !j.Schedule.Paused
+		err := recurring.PlanSubmission(v, key, set, s.Views.Wall().UnixMilli())
+		losesRun := set.GetAdvance().GetPassed() != nil && !j.Schedule.Paused
 		if !losesRun || time.Since(began) >= dueRunTimeout {
-			return j, advance, err
+			return j, err
 		}
 		if err := watch.Sleep(ctx, dueRunInterval); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 }

@@ -36,6 +36,7 @@ func (s *SubmissionService) Rerun(
 	cmd := &replogv1.Command{Kind: &replogv1.Command_Rerun{Rerun: rerun}}
 	stamp(cmd, call)
 	var sizing string
+	var oldCode bool
 	// A retry needs only its request ID. It would fail the checks, because the first try has started a run.
 	if v := s.Committer.View(); !v.Applied(cmd) {
 		j, err := findRunToRepeat(v, readerOf(ctx), string(req.ID))
@@ -51,12 +52,13 @@ func (s *SubmissionService) Rerun(
 			return s.Schedules.RunSchedule(ctx, call, run)
 		}
 		key, submission, err := v.CheckRerun(cmd, j.ID)
-		if err == nil && !req.Only {
-			err = checkInputOfRerun(v, key, submission.ScheduledTime)
+		if err == nil {
+			err = placeRerun(v, j, rerun)
 		}
 		if err != nil {
 			return api.RunResponse{}, err
 		}
+		oldCode = v.HasOtherCode(key, submission)
 		sizing, err = s.Resubmitter.Prepare(ctx, key, &submission)
 		if err != nil {
 			return api.RunResponse{}, err
@@ -68,7 +70,7 @@ func (s *SubmissionService) Rerun(
 		return api.RunResponse{}, err
 	}
 	warning := secretsWarning(s.Committer.View(), res.Job)
-	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing, Warning: warning}, nil
+	return api.RunResponse{ID: res.Job, Index: res.Index, Sizing: sizing, Warning: warning, OldCode: oldCode}, nil
 }
 
 // ReadSubmission is Views.Submission for the caller.

@@ -72,14 +72,13 @@ func (k WebActions) SetSchedule(
 // RunSchedule starts the job of a schedule, or a backfill.
 func (k WebActions) RunSchedule(
 	r *http.Request, token, requestID string, req api.RunScheduleRequest,
-) (id model.JobID, err error) {
+) (resp api.RunResponse, err error) {
 	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		call.RequestID = cmp.Or(requestID, call.RequestID)
-		resp, err := master.RunSchedule(ctx, call, req)
-		id = resp.ID
+		resp, err = master.RunSchedule(ctx, call, req)
 		return err
 	})
-	return id, err
+	return resp, err
 }
 
 // ChangeSchedule pauses, resumes or deletes a schedule.

@@ -276,6 +276,9 @@ func TestPastRange(t *testing.T) {
 	for _, tc := range []struct{ expr, zone, from, to, want string }{
 		{"0 2 * * *", "Europe/Berlin", "2026-12-21", "2026-12-27", "7 from 2026-12-21T02:00:00+01:00"},
 		{"30 2 * * *", "Europe/Berlin", "2027-03-28", "2027/3/28", "1 from 2027-03-28T03:00:00+02:00"},
+		{"30 2 * * *", "Europe/Berlin", "2026-10-25 02:30", "2026-10-26 02:30", "2 from 2026-10-25T02:30:00+02:00"},
+		{"30 2 * * *", "Europe/Berlin", "2026-03-29 02:30", "2026-03-29 02:30", "1 from 2026-03-29T03:00:00+02:00"},
+		{"@hourly", "Europe/Berlin", "2026-10-25 02:00 +01:00", "2026-10-25 03:00", "2 from 2026-10-25T02:00:00+01:00"},
 		{"@hourly", "Europe/Berlin", "2026-10-25", "2026-10-25", "25 from 2026-10-25T00:00:00+02:00"},
 		{"@hourly", "America/Santiago", "2027-09-05", "2027-09-05", "23 from 2027-09-05T01:00:00-03:00"},
 		{"0 2 * * *", "Europe/Berlin", "yesterday", "Today", "2 from 2027-09-09T02:00:00+02:00"},
@@ -294,7 +297,7 @@ func TestPastRange(t *testing.T) {
 		dues, err := table.PastRange(tc.from, tc.to, now)
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprint(len(dues), " from ", table.Format(dues[0]))
+			got = fmt.Sprint(len(dues), " from ", table.Format(dues[0].Wall))
 		}
 		if !strings.Contains(got, tc.want) {
 			t.Errorf("%s in %s from %s to %s: got %q, want %q", tc.expr, tc.zone, tc.from, tc.to, got, tc.want)

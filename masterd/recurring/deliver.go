@@ -164,7 +164,7 @@ func (s *sender) send(ctx context.Context, job model.JobKey, e model.JobEvent) e
 	}
 	if e.Kind == model.EventSkipped {
 		j, _ := s.View().NamedJob(job)
-		e.ScheduledTime = inScheduleZone(j, e.ScheduledTime)
+		e.ScheduledTime = inScheduleZone(j, e.ScheduledTime, e.Due)
 	}
 	e.Reason = explain.NameWorkers(s.View(), e.Reason)
 	m := messageOf(s.View().Cluster().ID, s.Webhooks.WebURL(), job, e)

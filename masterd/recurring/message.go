@@ -56,7 +56,7 @@ func messageOf(cluster, webURL string, job model.JobKey, e model.JobEvent) messa
 
 // inScheduleZone writes a due time in the time zone of j's schedule, which the FSM cannot do for a skipped one. It
 // returns due unchanged if the schedule is gone. j may be nil.
-func inScheduleZone(j *model.NamedJob, due string) string {
+func inScheduleZone(j *model.NamedJob, due string, key model.DueKey) string {
 	at, err := time.Parse(time.RFC3339, due)
 	if err != nil || j == nil || j.Schedule == nil {
 		return due
@@ -65,7 +65,7 @@ func inScheduleZone(j *model.NamedJob, due string) string {
 	if err != nil {
 		return due
 	}
-	return table.Format(at.UnixMilli())
+	return table.FormatDue(at.UnixMilli(), key)
 }
 
 func whatHappened(kind model.EventKind) string {

@@ -39,7 +39,7 @@ func TestMessage_TextCannotMentionOrLink(t *testing.T) {
 
 func TestMessage_SkippedDueTimeIsInTheSchedulesZone(t *testing.T) {
 	j := &model.NamedJob{Schedule: &model.Schedule{Cron: "0 2 * * *", TimeZone: "Asia/Tokyo"}}
-	if got, want := inScheduleZone(j, "2026-02-28T17:00:00.000Z"), "2026-03-01T02:00:00+09:00"; got != want {
+	if got, want := inScheduleZone(j, "2026-02-28T17:00:00.000Z", 0), "2026-03-01T02:00:00+09:00"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

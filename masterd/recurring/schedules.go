@@ -162,6 +162,7 @@ func (l *loop) attempt(ctx context.Context, j *model.NamedJob, p *progress) erro
 	if run.GetDueWall() == 0 {
 		return l.propose(ctx, run)
 	}
+	run.Period = table.ToProto(table.DueAt(run.GetDueWall()).Period)
 	// The FSM skips or queues the due time if the previous run is still active. Then there is no job to prepare.
 	if previous := l.View().UnfinishedJobs(j.Key); len(previous) > 0 {
 		lastChance := table.Next(now)-now <= 2*retryInterval.Milliseconds()

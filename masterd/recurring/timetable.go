@@ -39,6 +39,12 @@ func NewTimetable(j *model.NamedJob) (Timetable, error) {
 	return Timetable{job: j, schedule: j.Schedule, cron: parsed}, err
 }
 
+// TimetableInUTC stands in for a timetable that NewTimetable cannot make. It serves only to format times.
+func TimetableInUTC(j *model.NamedJob) Timetable {
+	parsed, _ := cron.Parse("@hourly", "")
+	return Timetable{job: j, schedule: j.Schedule, cron: parsed}
+}
+
 // Format renders a time in RFC 3339 with the offset of the schedule's time zone.
 func (t Timetable) Format(wall int64) string { return t.At(wall).Format(time.RFC3339) }
 
@@ -82,6 +88,8 @@ func (t Timetable) passUntil(last int64, why passReason) *replogv1.Advance {
 			State: why.state, Cause: why.cause, Reason: why.reason,
 			Due: model.Span{FirstWall: earliest.UnixMilli(), LastWall: latest.UnixMilli()}, DueCount: n,
 		})
+		period := model.Period{Key: t.Key(earliest.UnixMilli()), End: t.DueAt(latest.UnixMilli()).Period.End}
+		advance.Passed.Period = t.ToProto(period)
 	}
 	return advance
 }
@@ -143,50 +151,4 @@ func (t Timetable) Resume(now int64) *replogv1.Advance {
 	}
 	advance.ChangedWall = now
 	return advance
-}
-
-// Submit returns the advance that gives a job a cron expression. j is nil if the job has no schedule yet. If the times
-// stay the same, so does the next due time, and a pending run starts with the new submission. The error wraps
-// model.ErrInvalid.
-func Submit(j *model.NamedJob, expr, zone string, now int64) (*replogv1.Advance, error) {
-	parsed, err := cron.Parse(expr, zone)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
-	}
-	s := &model.Schedule{}
-	if j != nil {
-		s = j.Schedule
-	}
-	advance := &replogv1.Advance{FromWall: s.NextDueWall, NextDueWall: s.NextDueWall}
-	if s.Cron == expr && s.TimeZone == zone && s.After == "" {
-		return advance, nil
-	}
-	advance.NextDueWall, advance.ChangedWall = Timetable{schedule: s, cron: parsed}.Next(now), now
-	advance.Passed = passPending(j, now)
-	return advance, nil
-}
-
-// SubmitStep is Submit for a schedule that gets a predecessor, and so has no due times of its own.
-func SubmitStep(j *model.NamedJob, now int64) *replogv1.Advance {
-	advance := &replogv1.Advance{NextDueWall: model.NeverWall, Passed: passPending(j, now)}
-	if j != nil {
-		advance.FromWall = j.Schedule.NextDueWall
-	}
-	return advance
-}
-
-// passPending returns the entry for the pending due times of a schedule that gets other times, or nil. j may be nil.
-func passPending(j *model.NamedJob, now int64) *replogv1.Run {
-	if j == nil || j.Schedule.NextDueWall > now {
-		return nil
-	}
-	old, err := NewTimetable(j)
-	if err != nil {
-		return nil // the old times are unknown, and the update repairs that
-	}
-	if j.Schedule.Paused {
-		return old.Resume(now).GetPassed()
-	}
-	changed := passReason{model.RunMissed, "UPDATE", "the schedule got other times before the job could start"}
-	return old.passUntil(now, changed).GetPassed()
 }

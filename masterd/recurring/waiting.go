@@ -2,7 +2,6 @@ package recurring
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/hearthd/hearth/fsm"
@@ -21,6 +20,11 @@ const exitPollInterval = 250 * time.Millisecond
 // startable returns the waiting run that j can start now.
 func (s *scan) startable(j *model.NamedJob) (fsm.WaitingRun, bool) {
 	next, ok := s.view.NextWaitingRun(j)
+	inPipeline := j.Schedule.After != "" || len(j.Schedule.Successors) > 0
+	mayBlock := inPipeline || j.Schedule.Backfill.Active()
+	if mayBlock && j.ActiveRuns() == 0 && len(s.view.UnfinishedJobs(j.Key)) > 0 {
+		s.wakeIn(exitPollInterval) // another step, or a backfill, may wait for the exit
+	}
 	if !ok {
 		return fsm.WaitingRun{}, false
 	}
@@ -50,57 +54,57 @@ func (l *loop) attemptWaiting(ctx context.Context, j *model.NamedJob, p *progres
 	if err != nil {
 		return err
 	}
-	following := table.following(next.Wall)
-	run.Waiting.IntervalMs = following - next.Wall
-	if next.Backfill && following <= j.Schedule.Backfill.LastWall {
+	if next.Backfill && j.Schedule.Record != nil {
+		due := table.nextOfBackfill(l.View())
+		run.DueWall, run.Period = due.Wall, table.ToProto(due.Period)
+		return l.propose(ctx, run)
+	}
+	at := table.timeOfQueued(next.QueuedRun)
+	following := table.following(at.UnixMilli())
+	run.Waiting.IntervalMs = following - at.UnixMilli()
+	if next.Backfill && following <= j.Schedule.Backfill.LastWall { // below feature level 4
 		run.Waiting.NextWall = following
 	}
-	zone, err := timezone.Load(next.TimeZone)
-	if err != nil { // the predecessor has run without a zone
-		zone = table.cron.Zone()
-	}
-	_, err = table.PrepareRun(ctx, l.Prepare, run, time.UnixMilli(next.Wall).In(zone))
+	_, err = table.PrepareRun(ctx, l.Prepare, run, at)
 	if err != nil && time.Since(p.firstAttempt) < retryTimeout && l.isTransient(err) {
 		return err
 	}
 	return l.propose(ctx, run)
 }
 
-// PastRange returns the due times from the start of one date or time to the end of another, both as a user has typed
-// them in the schedule's zone. Errors wrap model.ErrInvalid.
-func (t Timetable) PastRange(from, to string, now time.Time) (dues []int64, err error) {
-	now = now.In(t.cron.Zone())
-	first, _, err := model.ParsePeriod(from, now)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %.64q %w", model.ErrInvalid, from, err)
+// timeOfQueued returns the scheduled time of a queued run. A step gets that of its predecessor's run. The predecessors
+// of a join may have other hours and zones, so a join gets that of the one that it names first.
+func (t Timetable) timeOfQueued(q model.QueuedRun) time.Time {
+	zone, err := timezone.Load(q.TimeZone)
+	isJoin := len(t.schedule.AlsoAfter) > 0
+	if err != nil || q.TimeZone == "" || isJoin {
+		zone = t.cron.Zone()
 	}
-	_, last, err := model.ParsePeriod(to, now)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %.64q %w", model.ErrInvalid, to, err)
+	at, key := time.UnixMilli(q.Wall).In(zone), q.Key()
+	if !key.IsDate() {
+		return key.Time().In(zone)
 	}
-	if last.Before(first) {
-		return nil, fmt.Errorf("%w: the range ends at %s, before it starts at %s; swap the two",
-			model.ErrInvalid, to, from)
+	ownTime := isJoin || q.BackfillIndex != 0
+	exact := model.DateKey(at) == key && at.Second() == 0 // RFC 3339 drops the seconds of an offset
+	recomputed := ownTime || !exact
+	if t.daily() && recomputed {
+		return t.At(t.DueOf(key).Wall)
 	}
-	start := max(first.UnixMilli()-1, 0)
-	for due := t.following(start); due <= last.UnixMilli(); due = t.following(due) {
-		if due > now.UnixMilli() {
-			return nil, fmt.Errorf("%w: the due time %s is in the future, and will run by itself; name an earlier time",
-				model.ErrInvalid, t.Format(due))
+	return at
+}
+
+// nextOfBackfill returns the due time with which the schedule's backfill goes on, or zero if nothing is left.
+func (t Timetable) nextOfBackfill(v *fsm.View) Due {
+	b := t.schedule.Backfill
+	due := t.DueOf(b.Next)
+	if !b.Missing {
+		return due
+	}
+	plans := newPlanner(model.NewBackfillScope(v.Pipeline(t.job), t.job.Key.Name, b.Missing, b.Only))
+	for ; due.Period.Key <= b.Last; due = t.DueOf(due.Period.End) {
+		if plan := plans.at(due.Period.Key); len(plan.Start) > 0 || plan.InFlight {
+			return due
 		}
-		if len(dues) == model.MaxBackfillRuns {
-			return nil, fmt.Errorf("%w: the range has more than %d due times; split it", model.ErrInvalid, len(dues))
-		}
-		dues = append(dues, due)
 	}
-	if len(dues) > 0 {
-		return dues, nil
-	}
-	// A run that a user has started, or one of an earlier cron expression, can be repeated too.
-	run, listed := t.job.RunFor(first.UnixMilli())
-	if listed && run.DueWall() == first.UnixMilli() && first.Equal(last) && !first.After(now) {
-		return []int64{first.UnixMilli()}, nil
-	}
-	return nil, fmt.Errorf("%w: %q (%s) is not due at that time; it is next due at %s, so name such a time or its day",
-		model.ErrInvalid, t.schedule.Cron, t.schedule.TimeZone, t.Format(t.following(start)))
+	return Due{}
 }

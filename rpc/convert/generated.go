@@ -1874,6 +1874,8 @@ func RunResponseFromProto(source *v1.RunResponse) api.RunResponse {
 	var apiRunResponse api.RunResponse
 	if source != nil {
 		apiRunResponse.ID = model.JobID((*source).Id)
+		apiRunResponse.Plan = pClusterv1RunPlanToPApiRunPlan((*source).Plan)
+		apiRunResponse.OldCode = (*source).OldCode
 		apiRunResponse.Index = (*source).Index
 		apiRunResponse.Sizing = (*source).Sizing
 		apiRunResponse.Warning = (*source).Warning
@@ -1887,6 +1889,8 @@ func RunResponseToProto(source api.RunResponse) *v1.RunResponse {
 	clusterv1RunResponse.Index = source.Index
 	clusterv1RunResponse.Sizing = source.Sizing
 	clusterv1RunResponse.Warning = source.Warning
+	clusterv1RunResponse.Plan = pApiRunPlanToPClusterv1RunPlan(source.Plan)
+	clusterv1RunResponse.OldCode = source.OldCode
 	return &clusterv1RunResponse
 }
 
@@ -1898,6 +1902,8 @@ func RunScheduleRequestFromProto(source *v1.RunScheduleRequest) api.RunScheduleR
 		apiRunScheduleRequest.From = (*source).From
 		apiRunScheduleRequest.To = (*source).To
 		apiRunScheduleRequest.Only = (*source).Only
+		apiRunScheduleRequest.Missing = (*source).Missing
+		apiRunScheduleRequest.DryRun = (*source).DryRun
 	}
 	return apiRunScheduleRequest
 }
@@ -1909,6 +1915,8 @@ func RunScheduleRequestToProto(source api.RunScheduleRequest) *v1.RunScheduleReq
 	clusterv1RunScheduleRequest.From = source.From
 	clusterv1RunScheduleRequest.To = source.To
 	clusterv1RunScheduleRequest.Only = source.Only
+	clusterv1RunScheduleRequest.Missing = source.Missing
+	clusterv1RunScheduleRequest.DryRun = source.DryRun
 	return &clusterv1RunScheduleRequest
 }
 
@@ -1942,6 +1950,18 @@ func ScheduleViewFromProto(source *v1.ScheduleView) api.ScheduleView {
 		apiScheduleView.Paused = (*source).Paused
 		apiScheduleView.Notify = (*source).Notify
 		apiScheduleView.After = (*source).After
+		apiScheduleView.Predecessors = (*source).Predecessors
+		apiScheduleView.Daily = (*source).Daily
+		apiScheduleView.Latest = pClusterv1DueViewToPApiDueView((*source).Latest)
+		apiScheduleView.Trouble = pClusterv1DueViewToPApiDueView((*source).Trouble)
+		apiScheduleView.Failed = (*source).Failed
+		apiScheduleView.FailedCount = decodeInt((*source).FailedCount)
+		if (*source).StoppedBackfills != nil {
+			apiScheduleView.StoppedBackfills = make([]api.BackfillView, len((*source).StoppedBackfills))
+			for i := 0; i < len((*source).StoppedBackfills); i++ {
+				apiScheduleView.StoppedBackfills[i] = pClusterv1BackfillViewToApiBackfillView((*source).StoppedBackfills[i])
+			}
+		}
 		apiScheduleView.Queued = (*source).Queued
 		apiScheduleView.Backfill = pClusterv1BackfillViewToPApiBackfillView((*source).Backfill)
 		apiScheduleView.Chain = pClusterv1ChainViewToPApiChainView((*source).Chain)
@@ -1951,8 +1971,8 @@ func ScheduleViewFromProto(source *v1.ScheduleView) api.ScheduleView {
 		apiScheduleView.Problems = (*source).Problems
 		if (*source).Runs != nil {
 			apiScheduleView.Runs = make([]api.RunView, len((*source).Runs))
-			for i := 0; i < len((*source).Runs); i++ {
-				apiScheduleView.Runs[i] = pClusterv1RunViewToApiRunView((*source).Runs[i])
+			for j := 0; j < len((*source).Runs); j++ {
+				apiScheduleView.Runs[j] = pClusterv1RunViewToApiRunView((*source).Runs[j])
 			}
 		}
 	}
@@ -1985,6 +2005,18 @@ func ScheduleViewToProto(source api.ScheduleView) *v1.ScheduleView {
 	clusterv1ScheduleView.Queued = source.Queued
 	clusterv1ScheduleView.Backfill = pApiBackfillViewToPClusterv1BackfillView(source.Backfill)
 	clusterv1ScheduleView.Chain = pApiChainViewToPClusterv1ChainView(source.Chain)
+	clusterv1ScheduleView.Predecessors = source.Predecessors
+	clusterv1ScheduleView.Daily = source.Daily
+	clusterv1ScheduleView.Latest = pApiDueViewToPClusterv1DueView(source.Latest)
+	clusterv1ScheduleView.Trouble = pApiDueViewToPClusterv1DueView(source.Trouble)
+	clusterv1ScheduleView.Failed = source.Failed
+	clusterv1ScheduleView.FailedCount = encodeInt(source.FailedCount)
+	if source.StoppedBackfills != nil {
+		clusterv1ScheduleView.StoppedBackfills = make([]*v1.BackfillView, len(source.StoppedBackfills))
+		for j := 0; j < len(source.StoppedBackfills); j++ {
+			clusterv1ScheduleView.StoppedBackfills[j] = apiBackfillViewToPClusterv1BackfillView(source.StoppedBackfills[j])
+		}
+	}
 	return &clusterv1ScheduleView
 }
 
@@ -3018,10 +3050,33 @@ func apiAmountViewToPClusterv1AmountView(source api.AmountView) *v1.AmountView {
 	return &clusterv1AmountView
 }
 
+func apiBackfillViewToPClusterv1BackfillView(source api.BackfillView) *v1.BackfillView {
+	var clusterv1BackfillView v1.BackfillView
+	clusterv1BackfillView.Index = source.Index
+	clusterv1BackfillView.State = string(source.State)
+	clusterv1BackfillView.Count = encodeInt(source.Count)
+	clusterv1BackfillView.Started = encodeInt(source.Started)
+	clusterv1BackfillView.Only = source.Only
+	clusterv1BackfillView.CurrentAt = source.CurrentAt
+	clusterv1BackfillView.NextAt = source.NextAt
+	clusterv1BackfillView.LastAt = source.LastAt
+	clusterv1BackfillView.StoppedBy = source.StoppedBy
+	clusterv1BackfillView.StoppedByRun = modelJobIDToString(source.StoppedByRun)
+	clusterv1BackfillView.Step = source.Step
+	clusterv1BackfillView.Missing = source.Missing
+	clusterv1BackfillView.Current = source.Current
+	clusterv1BackfillView.From = source.From
+	clusterv1BackfillView.To = source.To
+	return &clusterv1BackfillView
+}
+
 func apiChainCellToPClusterv1ChainCell(source api.ChainCell) *v1.ChainCell {
 	var clusterv1ChainCell v1.ChainCell
 	clusterv1ChainCell.State = string(source.State)
 	clusterv1ChainCell.Id = modelJobIDToString(source.ID)
+	clusterv1ChainCell.Status = string(source.Status)
+	clusterv1ChainCell.Reason = source.Reason
+	clusterv1ChainCell.ElapsedMs = source.ElapsedMs
 	return &clusterv1ChainCell
 }
 
@@ -3034,6 +3089,7 @@ func apiChainRowToPClusterv1ChainRow(source api.ChainRow) *v1.ChainRow {
 			clusterv1ChainRow.Cells[i] = apiChainCellToPClusterv1ChainCell(source.Cells[i])
 		}
 	}
+	clusterv1ChainRow.Due = source.Due
 	return &clusterv1ChainRow
 }
 
@@ -3042,6 +3098,8 @@ func apiChainStepToPClusterv1ChainStep(source api.ChainStep) *v1.ChainStep {
 	clusterv1ChainStep.Name = source.Name
 	clusterv1ChainStep.After = source.After
 	clusterv1ChainStep.Paused = source.Paused
+	clusterv1ChainStep.Predecessors = source.Predecessors
+	clusterv1ChainStep.Queue = source.Queue
 	return &clusterv1ChainStep
 }
 
@@ -3144,6 +3202,16 @@ func apiOverheadViewToPClusterv1Overhead(source api.OverheadView) *v1.Overhead {
 	return &clusterv1Overhead
 }
 
+func apiPlanPartToPClusterv1PlanPart(source api.PlanPart) *v1.PlanPart {
+	var clusterv1PlanPart v1.PlanPart
+	clusterv1PlanPart.From = source.From
+	clusterv1PlanPart.To = source.To
+	clusterv1PlanPart.Count = encodeInt(source.Count)
+	clusterv1PlanPart.Steps = source.Steps
+	clusterv1PlanPart.Reason = source.Reason
+	return &clusterv1PlanPart
+}
+
 func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessView {
 	var clusterv1ProcessView v1.ProcessView
 	clusterv1ProcessView.Require = source.Require
@@ -3176,6 +3244,7 @@ func apiRunViewToPClusterv1RunView(source api.RunView) *v1.RunView {
 	clusterv1RunView.Extra = source.Extra
 	clusterv1RunView.StoppedBy = source.StoppedBy
 	clusterv1RunView.StoppedByRun = modelJobIDToString(source.StoppedByRun)
+	clusterv1RunView.Due = source.Due
 	return &clusterv1RunView
 }
 
@@ -3524,6 +3593,11 @@ func pApiBackfillViewToPClusterv1BackfillView(source *api.BackfillView) *v1.Back
 		clusterv1BackfillView.LastAt = (*source).LastAt
 		clusterv1BackfillView.StoppedBy = (*source).StoppedBy
 		clusterv1BackfillView.StoppedByRun = modelJobIDToString((*source).StoppedByRun)
+		clusterv1BackfillView.Step = (*source).Step
+		clusterv1BackfillView.Missing = (*source).Missing
+		clusterv1BackfillView.Current = (*source).Current
+		clusterv1BackfillView.From = (*source).From
+		clusterv1BackfillView.To = (*source).To
 		pClusterv1BackfillView = &clusterv1BackfillView
 	}
 	return pClusterv1BackfillView
@@ -3562,6 +3636,22 @@ func pApiChainViewToPClusterv1ChainView(source *api.ChainView) *v1.ChainView {
 				clusterv1ChainView.Rows[j] = apiChainRowToPClusterv1ChainRow((*source).Rows[j])
 			}
 		}
+		clusterv1ChainView.User = (*source).User
+		clusterv1ChainView.TimeZone = (*source).TimeZone
+		clusterv1ChainView.Daily = (*source).Daily
+		if (*source).ByHand != nil {
+			clusterv1ChainView.ByHand = make([]*v1.ChainRow, len((*source).ByHand))
+			for k := 0; k < len((*source).ByHand); k++ {
+				clusterv1ChainView.ByHand[k] = apiChainRowToPClusterv1ChainRow((*source).ByHand[k])
+			}
+		}
+		clusterv1ChainView.Earlier = (*source).Earlier
+		if (*source).Backfills != nil {
+			clusterv1ChainView.Backfills = make([]*v1.BackfillView, len((*source).Backfills))
+			for l := 0; l < len((*source).Backfills); l++ {
+				clusterv1ChainView.Backfills[l] = apiBackfillViewToPClusterv1BackfillView((*source).Backfills[l])
+			}
+		}
 		pClusterv1ChainView = &clusterv1ChainView
 	}
 	return pClusterv1ChainView
@@ -3583,6 +3673,55 @@ func pApiDriverProcessToPClusterv1DriverProcess(source *api.DriverProcess) *v1.D
 		pClusterv1DriverProcess = &clusterv1DriverProcess
 	}
 	return pClusterv1DriverProcess
+}
+
+func pApiDueViewToPClusterv1DueView(source *api.DueView) *v1.DueView {
+	var pClusterv1DueView *v1.DueView
+	if source != nil {
+		var clusterv1DueView v1.DueView
+		clusterv1DueView.Due = (*source).Due
+		clusterv1DueView.Count = encodeInt((*source).Count)
+		clusterv1DueView.ByHand = (*source).ByHand
+		clusterv1DueView.Status = string((*source).Status)
+		clusterv1DueView.State = string((*source).State)
+		clusterv1DueView.Id = modelJobIDToString((*source).ID)
+		clusterv1DueView.Reason = (*source).Reason
+		clusterv1DueView.Queue = (*source).Queue
+		clusterv1DueView.StoppedBy = (*source).StoppedBy
+		clusterv1DueView.Since = (*source).Since
+		pClusterv1DueView = &clusterv1DueView
+	}
+	return pClusterv1DueView
+}
+
+func pApiRunPlanToPClusterv1RunPlan(source *api.RunPlan) *v1.RunPlan {
+	var pClusterv1RunPlan *v1.RunPlan
+	if source != nil {
+		var clusterv1RunPlan v1.RunPlan
+		clusterv1RunPlan.DueCount = encodeInt((*source).DueCount)
+		clusterv1RunPlan.RunCount = encodeInt((*source).RunCount)
+		if (*source).Runs != nil {
+			clusterv1RunPlan.Runs = make([]*v1.PlanPart, len((*source).Runs))
+			for i := 0; i < len((*source).Runs); i++ {
+				clusterv1RunPlan.Runs[i] = apiPlanPartToPClusterv1PlanPart((*source).Runs[i])
+			}
+		}
+		if (*source).Blocked != nil {
+			clusterv1RunPlan.Blocked = make([]*v1.PlanPart, len((*source).Blocked))
+			for j := 0; j < len((*source).Blocked); j++ {
+				clusterv1RunPlan.Blocked[j] = apiPlanPartToPClusterv1PlanPart((*source).Blocked[j])
+			}
+		}
+		if (*source).Unknown != nil {
+			clusterv1RunPlan.Unknown = make([]*v1.PlanPart, len((*source).Unknown))
+			for k := 0; k < len((*source).Unknown); k++ {
+				clusterv1RunPlan.Unknown[k] = apiPlanPartToPClusterv1PlanPart((*source).Unknown[k])
+			}
+		}
+		clusterv1RunPlan.Truncated = (*source).Truncated
+		pClusterv1RunPlan = &clusterv1RunPlan
+	}
+	return pClusterv1RunPlan
 }
 
 func pApiUsageJobToPClusterv1UsageJob(source *api.UsageJob) *v1.UsageJob {
@@ -3684,15 +3823,42 @@ func pClusterv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
 	return modelArtifact
 }
 
-func pClusterv1BackfillViewToPApiBackfillView(source *v1.BackfillView) *api.BackfillView {
-	var pApiBackfillView *api.BackfillView
+func pClusterv1BackfillViewToApiBackfillView(source *v1.BackfillView) api.BackfillView {
+	var apiBackfillView api.BackfillView
 	if source != nil {
-		var apiBackfillView api.BackfillView
+		apiBackfillView.Step = (*source).Step
 		apiBackfillView.Index = (*source).Index
 		apiBackfillView.State = model.RunState((*source).State)
 		apiBackfillView.Count = decodeInt((*source).Count)
 		apiBackfillView.Started = decodeInt((*source).Started)
 		apiBackfillView.Only = (*source).Only
+		apiBackfillView.Missing = (*source).Missing
+		apiBackfillView.Current = (*source).Current
+		apiBackfillView.From = (*source).From
+		apiBackfillView.To = (*source).To
+		apiBackfillView.CurrentAt = (*source).CurrentAt
+		apiBackfillView.NextAt = (*source).NextAt
+		apiBackfillView.LastAt = (*source).LastAt
+		apiBackfillView.StoppedBy = (*source).StoppedBy
+		apiBackfillView.StoppedByRun = model.JobID((*source).StoppedByRun)
+	}
+	return apiBackfillView
+}
+
+func pClusterv1BackfillViewToPApiBackfillView(source *v1.BackfillView) *api.BackfillView {
+	var pApiBackfillView *api.BackfillView
+	if source != nil {
+		var apiBackfillView api.BackfillView
+		apiBackfillView.Step = (*source).Step
+		apiBackfillView.Index = (*source).Index
+		apiBackfillView.State = model.RunState((*source).State)
+		apiBackfillView.Count = decodeInt((*source).Count)
+		apiBackfillView.Started = decodeInt((*source).Started)
+		apiBackfillView.Only = (*source).Only
+		apiBackfillView.Missing = (*source).Missing
+		apiBackfillView.Current = (*source).Current
+		apiBackfillView.From = (*source).From
+		apiBackfillView.To = (*source).To
 		apiBackfillView.CurrentAt = (*source).CurrentAt
 		apiBackfillView.NextAt = (*source).NextAt
 		apiBackfillView.LastAt = (*source).LastAt
@@ -3723,8 +3889,11 @@ func pClusterv1BatchViewToPApiBatchView(source *v1.BatchView) *api.BatchView {
 func pClusterv1ChainCellToApiChainCell(source *v1.ChainCell) api.ChainCell {
 	var apiChainCell api.ChainCell
 	if source != nil {
+		apiChainCell.Status = model.DueStatus((*source).Status)
 		apiChainCell.State = model.RunState((*source).State)
 		apiChainCell.ID = model.JobID((*source).Id)
+		apiChainCell.Reason = (*source).Reason
+		apiChainCell.ElapsedMs = (*source).ElapsedMs
 	}
 	return apiChainCell
 }
@@ -3732,6 +3901,7 @@ func pClusterv1ChainCellToApiChainCell(source *v1.ChainCell) api.ChainCell {
 func pClusterv1ChainRowToApiChainRow(source *v1.ChainRow) api.ChainRow {
 	var apiChainRow api.ChainRow
 	if source != nil {
+		apiChainRow.Due = (*source).Due
 		apiChainRow.DueAt = (*source).DueAt
 		if (*source).Cells != nil {
 			apiChainRow.Cells = make([]api.ChainCell, len((*source).Cells))
@@ -3748,7 +3918,9 @@ func pClusterv1ChainStepToApiChainStep(source *v1.ChainStep) api.ChainStep {
 	if source != nil {
 		apiChainStep.Name = (*source).Name
 		apiChainStep.After = (*source).After
+		apiChainStep.Predecessors = (*source).Predecessors
 		apiChainStep.Paused = (*source).Paused
+		apiChainStep.Queue = (*source).Queue
 	}
 	return apiChainStep
 }
@@ -3757,6 +3929,9 @@ func pClusterv1ChainViewToPApiChainView(source *v1.ChainView) *api.ChainView {
 	var pApiChainView *api.ChainView
 	if source != nil {
 		var apiChainView api.ChainView
+		apiChainView.User = (*source).User
+		apiChainView.TimeZone = (*source).TimeZone
+		apiChainView.Daily = (*source).Daily
 		if (*source).Steps != nil {
 			apiChainView.Steps = make([]api.ChainStep, len((*source).Steps))
 			for i := 0; i < len((*source).Steps); i++ {
@@ -3767,6 +3942,19 @@ func pClusterv1ChainViewToPApiChainView(source *v1.ChainView) *api.ChainView {
 			apiChainView.Rows = make([]api.ChainRow, len((*source).Rows))
 			for j := 0; j < len((*source).Rows); j++ {
 				apiChainView.Rows[j] = pClusterv1ChainRowToApiChainRow((*source).Rows[j])
+			}
+		}
+		if (*source).ByHand != nil {
+			apiChainView.ByHand = make([]api.ChainRow, len((*source).ByHand))
+			for k := 0; k < len((*source).ByHand); k++ {
+				apiChainView.ByHand[k] = pClusterv1ChainRowToApiChainRow((*source).ByHand[k])
+			}
+		}
+		apiChainView.Earlier = (*source).Earlier
+		if (*source).Backfills != nil {
+			apiChainView.Backfills = make([]api.BackfillView, len((*source).Backfills))
+			for l := 0; l < len((*source).Backfills); l++ {
+				apiChainView.Backfills[l] = pClusterv1BackfillViewToApiBackfillView((*source).Backfills[l])
 			}
 		}
 		pApiChainView = &apiChainView
@@ -3837,6 +4025,25 @@ func pClusterv1DriverProcessToPApiDriverProcess(source *v1.DriverProcess) *api.D
 		pApiDriverProcess = &apiDriverProcess
 	}
 	return pApiDriverProcess
+}
+
+func pClusterv1DueViewToPApiDueView(source *v1.DueView) *api.DueView {
+	var pApiDueView *api.DueView
+	if source != nil {
+		var apiDueView api.DueView
+		apiDueView.Due = (*source).Due
+		apiDueView.Count = decodeInt((*source).Count)
+		apiDueView.ByHand = (*source).ByHand
+		apiDueView.Status = model.DueStatus((*source).Status)
+		apiDueView.State = model.RunState((*source).State)
+		apiDueView.ID = model.JobID((*source).Id)
+		apiDueView.Reason = (*source).Reason
+		apiDueView.Queue = (*source).Queue
+		apiDueView.StoppedBy = (*source).StoppedBy
+		apiDueView.Since = (*source).Since
+		pApiDueView = &apiDueView
+	}
+	return pApiDueView
 }
 
 func pClusterv1EndedJobToApiEndedJob(source *v1.EndedJob) api.EndedJob {
@@ -4141,6 +4348,18 @@ func pClusterv1OwnSettingsToPModelOwnSettings(source *v1.OwnSettings) *model.Own
 	return pModelOwnSettings
 }
 
+func pClusterv1PlanPartToApiPlanPart(source *v1.PlanPart) api.PlanPart {
+	var apiPlanPart api.PlanPart
+	if source != nil {
+		apiPlanPart.From = (*source).From
+		apiPlanPart.To = (*source).To
+		apiPlanPart.Count = decodeInt((*source).Count)
+		apiPlanPart.Steps = (*source).Steps
+		apiPlanPart.Reason = (*source).Reason
+	}
+	return apiPlanPart
+}
+
 func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.ProcessSpec {
 	var modelProcessSpec model.ProcessSpec
 	if source != nil {
@@ -4236,6 +4455,36 @@ func pClusterv1QueueToModelQueue(source *v1.Queue) model.Queue {
 	return modelQueue
 }
 
+func pClusterv1RunPlanToPApiRunPlan(source *v1.RunPlan) *api.RunPlan {
+	var pApiRunPlan *api.RunPlan
+	if source != nil {
+		var apiRunPlan api.RunPlan
+		apiRunPlan.DueCount = decodeInt((*source).DueCount)
+		apiRunPlan.RunCount = decodeInt((*source).RunCount)
+		if (*source).Runs != nil {
+			apiRunPlan.Runs = make([]api.PlanPart, len((*source).Runs))
+			for i := 0; i < len((*source).Runs); i++ {
+				apiRunPlan.Runs[i] = pClusterv1PlanPartToApiPlanPart((*source).Runs[i])
+			}
+		}
+		if (*source).Blocked != nil {
+			apiRunPlan.Blocked = make([]api.PlanPart, len((*source).Blocked))
+			for j := 0; j < len((*source).Blocked); j++ {
+				apiRunPlan.Blocked[j] = pClusterv1PlanPartToApiPlanPart((*source).Blocked[j])
+			}
+		}
+		if (*source).Unknown != nil {
+			apiRunPlan.Unknown = make([]api.PlanPart, len((*source).Unknown))
+			for k := 0; k < len((*source).Unknown); k++ {
+				apiRunPlan.Unknown[k] = pClusterv1PlanPartToApiPlanPart((*source).Unknown[k])
+			}
+		}
+		apiRunPlan.Truncated = (*source).Truncated
+		pApiRunPlan = &apiRunPlan
+	}
+	return pApiRunPlan
+}
+
 func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
 	var apiRunView api.RunView
 	if source != nil {
@@ -4245,6 +4494,7 @@ func pClusterv1RunViewToApiRunView(source *v1.RunView) api.RunView {
 		apiRunView.Extra = (*source).Extra
 		apiRunView.StoppedBy = (*source).StoppedBy
 		apiRunView.StoppedByRun = model.JobID((*source).StoppedByRun)
+		apiRunView.Due = (*source).Due
 		apiRunView.DueAt = (*source).DueAt
 		apiRunView.LastDueAt = (*source).LastDueAt
 		apiRunView.DueCount = decodeInt((*source).DueCount)

@@ -105,6 +105,9 @@ func grpcEntries() []entry {
 		{name: "Schedules.RunScheduleFor", kind: changes, request: func(u *user) any {
 			return &pb.RunScheduleRequest{Schedule: &pb.ScheduleRef{User: u.name, Name: u.newSchedule()}, Only: true}
 		}},
+		{name: "Schedules.PlanScheduleRun", kind: changes, request: func(u *user) any {
+			return &pb.RunScheduleRequest{Schedule: &pb.ScheduleRef{Name: u.schedule()}, From: "1999-01-01", To: "1999-01-01", DryRun: true}
+		}},
 		{name: "Schedules.RunSchedule", kind: changes, request: func(u *user) any { return &pb.ScheduleRef{User: u.name, Name: u.newSchedule()} }},
 		{name: "Schedules.Schedules", kind: lists, request: func(*user) any { return &pb.SchedulesRequest{} }},
 		{name: "Schedules.Schedule", kind: reads, request: func(u *user) any { return &pb.ScheduleRef{Name: u.schedule()} }},

@@ -125,6 +125,8 @@ func webEntries() []entry {
 		{name: "POST /v1/schedules/{user}/{name}/run", kind: changes, request: newSchedule},
 		{name: "POST /v1/schedules/{user}/{name}/pause", kind: changes, request: schedule},
 		{name: "POST /v1/schedules/{user}/{name}/resume", kind: changes, request: schedule},
+		{name: "POST /v1/schedules/{user}/{name}/stop-backfill", kind: changes, request: schedule},
+		{name: "POST /v1/schedules/{user}/{name}/dismiss-backfill", kind: changes, request: schedule},
 		{name: "POST /v1/schedules/{user}/{name}/delete", kind: changes, request: schedule},
 
 		{name: "GET /debug/pprof/", kind: forbidden, request: plain},
@@ -138,6 +140,8 @@ func webEntries() []entry {
 		{name: "POST /schedules/{user}/{name}/run", kind: changes, request: newSchedule},
 		{name: "POST /schedules/{user}/{name}/pause", kind: changes, request: schedule},
 		{name: "POST /schedules/{user}/{name}/resume", kind: changes, request: schedule},
+		{name: "POST /schedules/{user}/{name}/stop-backfill", kind: changes, request: schedule},
+		{name: "POST /schedules/{user}/{name}/dismiss-backfill", kind: changes, request: schedule},
 		{name: "POST /schedules/{user}/{name}/delete", kind: changes, request: schedule},
 		{name: "POST /workers/kill", kind: forbidden, request: query("host", "w1")},
 		{name: "POST /workers/{id}/drain", kind: forbidden, request: id("w1")},

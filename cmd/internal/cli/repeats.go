@@ -19,7 +19,6 @@ func singleFlags() map[string]string {
 	)
 	return map[string]string{
 		"schedule":        "list the times in one expression, such as '0 6,18 * * *', or create a second schedule",
-		"after":           "a step has one predecessor, so put the steps in one chain",
 		"notify":          "a job has one webhook",
 		"project":         "name a directory that holds both",
 		"requirements":    "name one file that includes the other with -r",

@@ -11,7 +11,6 @@ func TestRepeatedFlag_IsRefusedWhereItSeemsToAddUp(t *testing.T) {
 	for line, want := range map[string]string{
 		"submit --name a --schedule @daily --schedule @hourly -- true":   "second schedule",
 		"spark submit --name a --schedule @daily --cron @hourly a.py":    "second schedule",
-		"submit --name c --after a --after b -- true":                    "one predecessor",
 		"submit --notify a --notify b -- true":                           "one webhook",
 		"submit --requirements a.txt --requirements b.txt true":          "with -r",
 		"spark submit --py-files a.py --py-files b.py c.py":              "commas",

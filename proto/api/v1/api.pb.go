@@ -1998,6 +1998,8 @@ type SetScheduleRequest struct {
 	Job *SubmitRequest `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
 	// In place of cron and time_zone: your schedule after each success of which this one runs, for the same due time.
 	After string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
+	// Further schedules that must have succeeded. They must be due on the same dates or at the same times.
+	AlsoAfter []string `protobuf:"bytes,7,rep,name=also_after,json=alsoAfter,proto3" json:"also_after,omitempty"`
 	// Makes retries safe: the same user sending the same request again does not undo a later update.
 	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2060,6 +2062,13 @@ func (x *SetScheduleRequest) GetAfter() string {
 		return x.After
 	}
 	return ""
+}
+
+func (x *SetScheduleRequest) GetAlsoAfter() []string {
+	if x != nil {
+		return x.AlsoAfter
+	}
+	return nil
 }
 
 func (x *SetScheduleRequest) GetRequestId() string {
@@ -2316,7 +2325,11 @@ type RunScheduleRequest struct {
 	From string `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
 	To   string `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
 	// Set if the schedules that run after this one are not to follow.
-	Only          bool `protobuf:"varint,7,opt,name=only,proto3" json:"only,omitempty"`
+	Only bool `protobuf:"varint,7,opt,name=only,proto3" json:"only,omitempty"`
+	// Set to run only what has not succeeded, in this schedule, its predecessors and its successors.
+	Missing bool `protobuf:"varint,8,opt,name=missing,proto3" json:"missing,omitempty"`
+	// Set to get the plan, and to start nothing.
+	DryRun        bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2400,6 +2413,240 @@ func (x *RunScheduleRequest) GetOnly() bool {
 	return false
 }
 
+func (x *RunScheduleRequest) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *RunScheduleRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type RunScheduleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The job's ID. Empty for a backfill and for a dry run.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Set for a backfill and for a dry run.
+	Plan          *RunPlan `protobuf:"bytes,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunScheduleResponse) Reset() {
+	*x = RunScheduleResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunScheduleResponse) ProtoMessage() {}
+
+func (x *RunScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunScheduleResponse.ProtoReflect.Descriptor instead.
+func (*RunScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *RunScheduleResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RunScheduleResponse) GetPlan() *RunPlan {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+type RunPlan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of due times that get a run, and the number of runs.
+	DueCount int32       `protobuf:"varint,1,opt,name=due_count,json=dueCount,proto3" json:"due_count,omitempty"`
+	RunCount int32       `protobuf:"varint,2,opt,name=run_count,json=runCount,proto3" json:"run_count,omitempty"`
+	Runs     []*PlanPart `protobuf:"bytes,3,rep,name=runs,proto3" json:"runs,omitempty"`
+	// The steps that cannot run, because they are paused or lack an input.
+	Blocked []*PlanPart `protobuf:"bytes,4,rep,name=blocked,proto3" json:"blocked,omitempty"`
+	// The steps of which it is unknown whether they have succeeded. They do not run.
+	Unknown []*PlanPart `protobuf:"bytes,5,rep,name=unknown,proto3" json:"unknown,omitempty"`
+	// Set if the lists are incomplete, because they would be too long.
+	Truncated     bool `protobuf:"varint,6,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunPlan) Reset() {
+	*x = RunPlan{}
+	mi := &file_api_v1_api_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunPlan) ProtoMessage() {}
+
+func (x *RunPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunPlan.ProtoReflect.Descriptor instead.
+func (*RunPlan) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *RunPlan) GetDueCount() int32 {
+	if x != nil {
+		return x.DueCount
+	}
+	return 0
+}
+
+func (x *RunPlan) GetRunCount() int32 {
+	if x != nil {
+		return x.RunCount
+	}
+	return 0
+}
+
+func (x *RunPlan) GetRuns() []*PlanPart {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *RunPlan) GetBlocked() []*PlanPart {
+	if x != nil {
+		return x.Blocked
+	}
+	return nil
+}
+
+func (x *RunPlan) GetUnknown() []*PlanPart {
+	if x != nil {
+		return x.Unknown
+	}
+	return nil
+}
+
+func (x *RunPlan) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+// Consecutive due times with the same steps.
+type PlanPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Dates if the schedule is due at most once a day, and otherwise times.
+	From          string   `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            string   `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Count         int32    `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Steps         []string `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`
+	Reason        string   `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanPart) Reset() {
+	*x = PlanPart{}
+	mi := &file_api_v1_api_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanPart) ProtoMessage() {}
+
+func (x *PlanPart) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanPart.ProtoReflect.Descriptor instead.
+func (*PlanPart) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PlanPart) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PlanPart) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *PlanPart) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *PlanPart) GetSteps() []string {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *PlanPart) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type ChangeScheduleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2408,7 +2655,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[27]
+	mi := &file_api_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2667,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[27]
+	mi := &file_api_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2680,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 type ScheduleStatusResponse struct {
@@ -2445,7 +2692,7 @@ type ScheduleStatusResponse struct {
 
 func (x *ScheduleStatusResponse) Reset() {
 	*x = ScheduleStatusResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[28]
+	mi := &file_api_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2704,7 @@ func (x *ScheduleStatusResponse) String() string {
 func (*ScheduleStatusResponse) ProtoMessage() {}
 
 func (x *ScheduleStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[28]
+	mi := &file_api_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2717,7 @@ func (x *ScheduleStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleStatusResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ScheduleStatusResponse) GetSchedule() *Schedule {
@@ -2503,14 +2750,20 @@ type Schedule struct {
 	// The schedule after which this one runs, if any. Then cron and time_zone are those of the chain's first step.
 	After string `protobuf:"bytes,13,opt,name=after,proto3" json:"after,omitempty"`
 	// The latest backfill, if there was one.
-	Backfill      *Backfill `protobuf:"bytes,14,opt,name=backfill,proto3" json:"backfill,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Backfill *Backfill `protobuf:"bytes,14,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	// All schedules after which this one runs. The first is that of after.
+	Predecessors []string `protobuf:"bytes,15,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
+	// The number of due times that have failed, and have not succeeded since.
+	FailedCount int32 `protobuf:"varint,16,opt,name=failed_count,json=failedCount,proto3" json:"failed_count,omitempty"`
+	// The backfills that have stopped, and that nobody has continued or dismissed.
+	StoppedBackfills []*Backfill `protobuf:"bytes,17,rep,name=stopped_backfills,json=stoppedBackfills,proto3" json:"stopped_backfills,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_api_v1_api_proto_msgTypes[29]
+	mi := &file_api_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2775,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[29]
+	mi := &file_api_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2788,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Schedule) GetName() string {
@@ -2636,23 +2889,47 @@ func (x *Schedule) GetBackfill() *Backfill {
 	return nil
 }
 
+func (x *Schedule) GetPredecessors() []string {
+	if x != nil {
+		return x.Predecessors
+	}
+	return nil
+}
+
+func (x *Schedule) GetFailedCount() int32 {
+	if x != nil {
+		return x.FailedCount
+	}
+	return 0
+}
+
+func (x *Schedule) GetStoppedBackfills() []*Backfill {
+	if x != nil {
+		return x.StoppedBackfills
+	}
+	return nil
+}
+
 type Backfill struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// ACTIVE, FINISHED, or the state of the run that has stopped the backfill.
+	// ACTIVE, FINISHED, STOPPED, PAUSED, or the state of the run that has stopped the backfill.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	// The number of its due times, and of those that have begun.
 	Count   int32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	Started int32 `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
 	// The latest due time that has begun, and the last of the range.
-	CurrentAt     string `protobuf:"bytes,4,opt,name=current_at,json=currentAt,proto3" json:"current_at,omitempty"`
-	LastAt        string `protobuf:"bytes,5,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
+	CurrentAt string `protobuf:"bytes,4,opt,name=current_at,json=currentAt,proto3" json:"current_at,omitempty"`
+	LastAt    string `protobuf:"bytes,5,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
+	// What remains. To continue a stopped backfill, run this range with missing.
+	From          string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
+	To            string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_v1_api_proto_msgTypes[30]
+	mi := &file_api_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2941,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[30]
+	mi := &file_api_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2954,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Backfill) GetState() string {
@@ -2715,6 +2992,20 @@ func (x *Backfill) GetLastAt() string {
 	return ""
 }
 
+func (x *Backfill) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *Backfill) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 // One run, or consecutive due times that have no run for the same reason.
 type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2739,7 +3030,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_api_v1_api_proto_msgTypes[31]
+	mi := &file_api_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +3042,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[31]
+	mi := &file_api_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +3055,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Run) GetId() string {
@@ -2831,7 +3122,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_api_v1_api_proto_msgTypes[32]
+	mi := &file_api_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +3134,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[32]
+	mi := &file_api_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3147,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 type ListWorkersResponse struct {
@@ -2868,7 +3159,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[33]
+	mi := &file_api_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +3171,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[33]
+	mi := &file_api_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +3184,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -2921,7 +3212,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_api_v1_api_proto_msgTypes[34]
+	mi := &file_api_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +3224,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[34]
+	mi := &file_api_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3237,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Worker) GetId() string {
@@ -3021,7 +3312,7 @@ type ErrorResponse struct {
 
 func (x *ErrorResponse) Reset() {
 	*x = ErrorResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[35]
+	mi := &file_api_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3324,7 @@ func (x *ErrorResponse) String() string {
 func (*ErrorResponse) ProtoMessage() {}
 
 func (x *ErrorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[35]
+	mi := &file_api_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3337,7 @@ func (x *ErrorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorResponse.ProtoReflect.Descriptor instead.
 func (*ErrorResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ErrorResponse) GetError() *Error {
@@ -3068,7 +3359,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_api_v1_api_proto_msgTypes[36]
+	mi := &file_api_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3371,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[36]
+	mi := &file_api_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3384,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Error) GetCode() string {
@@ -3331,12 +3622,14 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\bwebhooks\x18\x01 \x03(\v2\x16.hearth.api.v1.WebhookR\bwebhooks\"7\n" +
 	"\aWebhook\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\apending\x18\x02 \x01(\x05R\apending\"\xaa\x01\n" +
+	"\apending\x18\x02 \x01(\x05R\apending\"\xc9\x01\n" +
 	"\x12SetScheduleRequest\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12.\n" +
 	"\x03job\x18\x03 \x01(\v2\x1c.hearth.api.v1.SubmitRequestR\x03job\x12\x14\n" +
 	"\x05after\x18\x06 \x01(\tR\x05after\x12\x1d\n" +
+	"\n" +
+	"also_after\x18\a \x03(\tR\talsoAfter\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\"\x85\x01\n" +
 	"\x13SetScheduleResponse\x123\n" +
@@ -3354,7 +3647,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"5\n" +
 	"\vScheduleRef\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xa5\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xd8\x01\n" +
 	"\x12RunScheduleRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
@@ -3363,10 +3656,28 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x03for\x18\x04 \x01(\tR\x03for\x12\x12\n" +
 	"\x04from\x18\x05 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x06 \x01(\tR\x02to\x12\x12\n" +
-	"\x04only\x18\a \x01(\bR\x04only\"\x18\n" +
+	"\x04only\x18\a \x01(\bR\x04only\x12\x18\n" +
+	"\amissing\x18\b \x01(\bR\amissing\x12\x17\n" +
+	"\adry_run\x18\t \x01(\bR\x06dryRun\"Q\n" +
+	"\x13RunScheduleResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
+	"\x04plan\x18\x02 \x01(\v2\x16.hearth.api.v1.RunPlanR\x04plan\"\xf4\x01\n" +
+	"\aRunPlan\x12\x1b\n" +
+	"\tdue_count\x18\x01 \x01(\x05R\bdueCount\x12\x1b\n" +
+	"\trun_count\x18\x02 \x01(\x05R\brunCount\x12+\n" +
+	"\x04runs\x18\x03 \x03(\v2\x17.hearth.api.v1.PlanPartR\x04runs\x121\n" +
+	"\ablocked\x18\x04 \x03(\v2\x17.hearth.api.v1.PlanPartR\ablocked\x121\n" +
+	"\aunknown\x18\x05 \x03(\v2\x17.hearth.api.v1.PlanPartR\aunknown\x12\x1c\n" +
+	"\ttruncated\x18\x06 \x01(\bR\ttruncated\"r\n" +
+	"\bPlanPart\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x05R\x05count\x12\x14\n" +
+	"\x05steps\x18\x04 \x03(\tR\x05steps\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
 	"\x16ChangeScheduleResponse\"M\n" +
 	"\x16ScheduleStatusResponse\x123\n" +
-	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\"\x93\x03\n" +
+	"\bschedule\x18\x01 \x01(\v2\x17.hearth.api.v1.ScheduleR\bschedule\"\xa0\x04\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -3383,14 +3694,19 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\vdeploy_mode\x18\f \x01(\tR\n" +
 	"deployMode\x12\x14\n" +
 	"\x05after\x18\r \x01(\tR\x05after\x123\n" +
-	"\bbackfill\x18\x0e \x01(\v2\x17.hearth.api.v1.BackfillR\bbackfill\"\x88\x01\n" +
+	"\bbackfill\x18\x0e \x01(\v2\x17.hearth.api.v1.BackfillR\bbackfill\x12\"\n" +
+	"\fpredecessors\x18\x0f \x03(\tR\fpredecessors\x12!\n" +
+	"\ffailed_count\x18\x10 \x01(\x05R\vfailedCount\x12D\n" +
+	"\x11stopped_backfills\x18\x11 \x03(\v2\x17.hearth.api.v1.BackfillR\x10stoppedBackfills\"\xac\x01\n" +
 	"\bBackfill\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x05R\x05count\x12\x18\n" +
 	"\astarted\x18\x03 \x01(\x05R\astarted\x12\x1d\n" +
 	"\n" +
 	"current_at\x18\x04 \x01(\tR\tcurrentAt\x12\x17\n" +
-	"\alast_at\x18\x05 \x01(\tR\x06lastAt\"\xc7\x01\n" +
+	"\alast_at\x18\x05 \x01(\tR\x06lastAt\x12\x12\n" +
+	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\a \x01(\tR\x02to\"\xc7\x01\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -3432,13 +3748,15 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x05Rerun\x12\x1b.hearth.api.v1.RerunRequest\x1a\x15.hearth.api.v1.JobRef\x12A\n" +
 	"\rJobSubmission\x12\x15.hearth.api.v1.JobRef\x1a\x19.hearth.api.v1.Submission\x12W\n" +
 	"\fListWebhooks\x12\".hearth.api.v1.ListWebhooksRequest\x1a#.hearth.api.v1.ListWebhooksResponse\x12?\n" +
-	"\x04Logs\x12\x1a.hearth.api.v1.LogsRequest\x1a\x1b.hearth.api.v1.LogsResponse2\xa6\x05\n" +
+	"\x04Logs\x12\x1a.hearth.api.v1.LogsRequest\x1a\x1b.hearth.api.v1.LogsResponse2\xdc\x06\n" +
 	"\tSchedules\x12T\n" +
 	"\vSetSchedule\x12!.hearth.api.v1.SetScheduleRequest\x1a\".hearth.api.v1.SetScheduleResponse\x12Z\n" +
 	"\rListSchedules\x12#.hearth.api.v1.ListSchedulesRequest\x1a$.hearth.api.v1.ListSchedulesResponse\x12S\n" +
 	"\x0eScheduleStatus\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ScheduleStatusResponse\x12K\n" +
-	"\x12ScheduleSubmission\x12\x1a.hearth.api.v1.ScheduleRef\x1a\x19.hearth.api.v1.Submission\x12G\n" +
-	"\vRunSchedule\x12!.hearth.api.v1.RunScheduleRequest\x1a\x15.hearth.api.v1.JobRef\x12R\n" +
+	"\x12ScheduleSubmission\x12\x1a.hearth.api.v1.ScheduleRef\x1a\x19.hearth.api.v1.Submission\x12T\n" +
+	"\vRunSchedule\x12!.hearth.api.v1.RunScheduleRequest\x1a\".hearth.api.v1.RunScheduleResponse\x12Q\n" +
+	"\fStopBackfill\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse\x12T\n" +
+	"\x0fDismissBackfill\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse\x12R\n" +
 	"\rPauseSchedule\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse\x12S\n" +
 	"\x0eResumeSchedule\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse\x12S\n" +
 	"\x0eDeleteSchedule\x12\x1a.hearth.api.v1.ScheduleRef\x1a%.hearth.api.v1.ChangeScheduleResponse2_\n" +
@@ -3457,7 +3775,7 @@ func file_api_v1_api_proto_rawDescGZIP() []byte {
 	return file_api_v1_api_proto_rawDescData
 }
 
-var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_api_v1_api_proto_goTypes = []any{
 	(*SubmitRequest)(nil),          // 0: hearth.api.v1.SubmitRequest
 	(*SparkApplication)(nil),       // 1: hearth.api.v1.SparkApplication
@@ -3486,35 +3804,38 @@ var file_api_v1_api_proto_goTypes = []any{
 	(*ListSchedulesResponse)(nil),  // 24: hearth.api.v1.ListSchedulesResponse
 	(*ScheduleRef)(nil),            // 25: hearth.api.v1.ScheduleRef
 	(*RunScheduleRequest)(nil),     // 26: hearth.api.v1.RunScheduleRequest
-	(*ChangeScheduleResponse)(nil), // 27: hearth.api.v1.ChangeScheduleResponse
-	(*ScheduleStatusResponse)(nil), // 28: hearth.api.v1.ScheduleStatusResponse
-	(*Schedule)(nil),               // 29: hearth.api.v1.Schedule
-	(*Backfill)(nil),               // 30: hearth.api.v1.Backfill
-	(*Run)(nil),                    // 31: hearth.api.v1.Run
-	(*ListWorkersRequest)(nil),     // 32: hearth.api.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),    // 33: hearth.api.v1.ListWorkersResponse
-	(*Worker)(nil),                 // 34: hearth.api.v1.Worker
-	(*ErrorResponse)(nil),          // 35: hearth.api.v1.ErrorResponse
-	(*Error)(nil),                  // 36: hearth.api.v1.Error
-	nil,                            // 37: hearth.api.v1.SubmitRequest.ResourcesEntry
-	nil,                            // 38: hearth.api.v1.SubmitRequest.EnvEntry
-	nil,                            // 39: hearth.api.v1.SubmitRequest.FilesEntry
-	nil,                            // 40: hearth.api.v1.SubmitRequest.RequireEntry
-	nil,                            // 41: hearth.api.v1.SubmitRequest.PreferEntry
-	nil,                            // 42: hearth.api.v1.SubmitRequest.SecretsEntry
-	nil,                            // 43: hearth.api.v1.SparkApplication.ConfEntry
-	nil,                            // 44: hearth.api.v1.Job.RequireEntry
-	nil,                            // 45: hearth.api.v1.Worker.LabelsEntry
+	(*RunScheduleResponse)(nil),    // 27: hearth.api.v1.RunScheduleResponse
+	(*RunPlan)(nil),                // 28: hearth.api.v1.RunPlan
+	(*PlanPart)(nil),               // 29: hearth.api.v1.PlanPart
+	(*ChangeScheduleResponse)(nil), // 30: hearth.api.v1.ChangeScheduleResponse
+	(*ScheduleStatusResponse)(nil), // 31: hearth.api.v1.ScheduleStatusResponse
+	(*Schedule)(nil),               // 32: hearth.api.v1.Schedule
+	(*Backfill)(nil),               // 33: hearth.api.v1.Backfill
+	(*Run)(nil),                    // 34: hearth.api.v1.Run
+	(*ListWorkersRequest)(nil),     // 35: hearth.api.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),    // 36: hearth.api.v1.ListWorkersResponse
+	(*Worker)(nil),                 // 37: hearth.api.v1.Worker
+	(*ErrorResponse)(nil),          // 38: hearth.api.v1.ErrorResponse
+	(*Error)(nil),                  // 39: hearth.api.v1.Error
+	nil,                            // 40: hearth.api.v1.SubmitRequest.ResourcesEntry
+	nil,                            // 41: hearth.api.v1.SubmitRequest.EnvEntry
+	nil,                            // 42: hearth.api.v1.SubmitRequest.FilesEntry
+	nil,                            // 43: hearth.api.v1.SubmitRequest.RequireEntry
+	nil,                            // 44: hearth.api.v1.SubmitRequest.PreferEntry
+	nil,                            // 45: hearth.api.v1.SubmitRequest.SecretsEntry
+	nil,                            // 46: hearth.api.v1.SparkApplication.ConfEntry
+	nil,                            // 47: hearth.api.v1.Job.RequireEntry
+	nil,                            // 48: hearth.api.v1.Worker.LabelsEntry
 }
 var file_api_v1_api_proto_depIdxs = []int32{
-	37, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
-	38, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
-	39, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
-	40, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
-	41, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
-	42, // 5: hearth.api.v1.SubmitRequest.secrets:type_name -> hearth.api.v1.SubmitRequest.SecretsEntry
+	40, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
+	41, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
+	42, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
+	43, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
+	44, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
+	45, // 5: hearth.api.v1.SubmitRequest.secrets:type_name -> hearth.api.v1.SubmitRequest.SecretsEntry
 	1,  // 6: hearth.api.v1.SubmitRequest.spark:type_name -> hearth.api.v1.SparkApplication
-	43, // 7: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
+	46, // 7: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
 	10, // 8: hearth.api.v1.ListResponse.jobs:type_name -> hearth.api.v1.Job
 	10, // 9: hearth.api.v1.StatusResponse.job:type_name -> hearth.api.v1.Job
 	8,  // 10: hearth.api.v1.Explanation.reasons:type_name -> hearth.api.v1.Reason
@@ -3523,58 +3844,67 @@ var file_api_v1_api_proto_depIdxs = []int32{
 	13, // 13: hearth.api.v1.Job.attempts:type_name -> hearth.api.v1.Process
 	13, // 14: hearth.api.v1.Job.executors:type_name -> hearth.api.v1.Process
 	12, // 15: hearth.api.v1.Job.allocated:type_name -> hearth.api.v1.Amount
-	44, // 16: hearth.api.v1.Job.require:type_name -> hearth.api.v1.Job.RequireEntry
+	47, // 16: hearth.api.v1.Job.require:type_name -> hearth.api.v1.Job.RequireEntry
 	20, // 17: hearth.api.v1.ListWebhooksResponse.webhooks:type_name -> hearth.api.v1.Webhook
 	0,  // 18: hearth.api.v1.SetScheduleRequest.job:type_name -> hearth.api.v1.SubmitRequest
-	29, // 19: hearth.api.v1.SetScheduleResponse.schedule:type_name -> hearth.api.v1.Schedule
-	29, // 20: hearth.api.v1.ListSchedulesResponse.schedules:type_name -> hearth.api.v1.Schedule
-	29, // 21: hearth.api.v1.ScheduleStatusResponse.schedule:type_name -> hearth.api.v1.Schedule
-	31, // 22: hearth.api.v1.Schedule.runs:type_name -> hearth.api.v1.Run
-	30, // 23: hearth.api.v1.Schedule.backfill:type_name -> hearth.api.v1.Backfill
-	34, // 24: hearth.api.v1.ListWorkersResponse.workers:type_name -> hearth.api.v1.Worker
-	45, // 25: hearth.api.v1.Worker.labels:type_name -> hearth.api.v1.Worker.LabelsEntry
-	36, // 26: hearth.api.v1.ErrorResponse.error:type_name -> hearth.api.v1.Error
-	0,  // 27: hearth.api.v1.Jobs.Submit:input_type -> hearth.api.v1.SubmitRequest
-	4,  // 28: hearth.api.v1.Jobs.List:input_type -> hearth.api.v1.ListRequest
-	2,  // 29: hearth.api.v1.Jobs.Status:input_type -> hearth.api.v1.JobRef
-	2,  // 30: hearth.api.v1.Jobs.Why:input_type -> hearth.api.v1.JobRef
-	3,  // 31: hearth.api.v1.Jobs.Kill:input_type -> hearth.api.v1.KillRequest
-	16, // 32: hearth.api.v1.Jobs.Rerun:input_type -> hearth.api.v1.RerunRequest
-	2,  // 33: hearth.api.v1.Jobs.JobSubmission:input_type -> hearth.api.v1.JobRef
-	18, // 34: hearth.api.v1.Jobs.ListWebhooks:input_type -> hearth.api.v1.ListWebhooksRequest
-	14, // 35: hearth.api.v1.Jobs.Logs:input_type -> hearth.api.v1.LogsRequest
-	21, // 36: hearth.api.v1.Schedules.SetSchedule:input_type -> hearth.api.v1.SetScheduleRequest
-	23, // 37: hearth.api.v1.Schedules.ListSchedules:input_type -> hearth.api.v1.ListSchedulesRequest
-	25, // 38: hearth.api.v1.Schedules.ScheduleStatus:input_type -> hearth.api.v1.ScheduleRef
-	25, // 39: hearth.api.v1.Schedules.ScheduleSubmission:input_type -> hearth.api.v1.ScheduleRef
-	26, // 40: hearth.api.v1.Schedules.RunSchedule:input_type -> hearth.api.v1.RunScheduleRequest
-	25, // 41: hearth.api.v1.Schedules.PauseSchedule:input_type -> hearth.api.v1.ScheduleRef
-	25, // 42: hearth.api.v1.Schedules.ResumeSchedule:input_type -> hearth.api.v1.ScheduleRef
-	25, // 43: hearth.api.v1.Schedules.DeleteSchedule:input_type -> hearth.api.v1.ScheduleRef
-	32, // 44: hearth.api.v1.Workers.ListWorkers:input_type -> hearth.api.v1.ListWorkersRequest
-	2,  // 45: hearth.api.v1.Jobs.Submit:output_type -> hearth.api.v1.JobRef
-	5,  // 46: hearth.api.v1.Jobs.List:output_type -> hearth.api.v1.ListResponse
-	6,  // 47: hearth.api.v1.Jobs.Status:output_type -> hearth.api.v1.StatusResponse
-	7,  // 48: hearth.api.v1.Jobs.Why:output_type -> hearth.api.v1.Explanation
-	2,  // 49: hearth.api.v1.Jobs.Kill:output_type -> hearth.api.v1.JobRef
-	2,  // 50: hearth.api.v1.Jobs.Rerun:output_type -> hearth.api.v1.JobRef
-	17, // 51: hearth.api.v1.Jobs.JobSubmission:output_type -> hearth.api.v1.Submission
-	19, // 52: hearth.api.v1.Jobs.ListWebhooks:output_type -> hearth.api.v1.ListWebhooksResponse
-	15, // 53: hearth.api.v1.Jobs.Logs:output_type -> hearth.api.v1.LogsResponse
-	22, // 54: hearth.api.v1.Schedules.SetSchedule:output_type -> hearth.api.v1.SetScheduleResponse
-	24, // 55: hearth.api.v1.Schedules.ListSchedules:output_type -> hearth.api.v1.ListSchedulesResponse
-	28, // 56: hearth.api.v1.Schedules.ScheduleStatus:output_type -> hearth.api.v1.ScheduleStatusResponse
-	17, // 57: hearth.api.v1.Schedules.ScheduleSubmission:output_type -> hearth.api.v1.Submission
-	2,  // 58: hearth.api.v1.Schedules.RunSchedule:output_type -> hearth.api.v1.JobRef
-	27, // 59: hearth.api.v1.Schedules.PauseSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
-	27, // 60: hearth.api.v1.Schedules.ResumeSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
-	27, // 61: hearth.api.v1.Schedules.DeleteSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
-	33, // 62: hearth.api.v1.Workers.ListWorkers:output_type -> hearth.api.v1.ListWorkersResponse
-	45, // [45:63] is the sub-list for method output_type
-	27, // [27:45] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	32, // 19: hearth.api.v1.SetScheduleResponse.schedule:type_name -> hearth.api.v1.Schedule
+	32, // 20: hearth.api.v1.ListSchedulesResponse.schedules:type_name -> hearth.api.v1.Schedule
+	28, // 21: hearth.api.v1.RunScheduleResponse.plan:type_name -> hearth.api.v1.RunPlan
+	29, // 22: hearth.api.v1.RunPlan.runs:type_name -> hearth.api.v1.PlanPart
+	29, // 23: hearth.api.v1.RunPlan.blocked:type_name -> hearth.api.v1.PlanPart
+	29, // 24: hearth.api.v1.RunPlan.unknown:type_name -> hearth.api.v1.PlanPart
+	32, // 25: hearth.api.v1.ScheduleStatusResponse.schedule:type_name -> hearth.api.v1.Schedule
+	34, // 26: hearth.api.v1.Schedule.runs:type_name -> hearth.api.v1.Run
+	33, // 27: hearth.api.v1.Schedule.backfill:type_name -> hearth.api.v1.Backfill
+	33, // 28: hearth.api.v1.Schedule.stopped_backfills:type_name -> hearth.api.v1.Backfill
+	37, // 29: hearth.api.v1.ListWorkersResponse.workers:type_name -> hearth.api.v1.Worker
+	48, // 30: hearth.api.v1.Worker.labels:type_name -> hearth.api.v1.Worker.LabelsEntry
+	39, // 31: hearth.api.v1.ErrorResponse.error:type_name -> hearth.api.v1.Error
+	0,  // 32: hearth.api.v1.Jobs.Submit:input_type -> hearth.api.v1.SubmitRequest
+	4,  // 33: hearth.api.v1.Jobs.List:input_type -> hearth.api.v1.ListRequest
+	2,  // 34: hearth.api.v1.Jobs.Status:input_type -> hearth.api.v1.JobRef
+	2,  // 35: hearth.api.v1.Jobs.Why:input_type -> hearth.api.v1.JobRef
+	3,  // 36: hearth.api.v1.Jobs.Kill:input_type -> hearth.api.v1.KillRequest
+	16, // 37: hearth.api.v1.Jobs.Rerun:input_type -> hearth.api.v1.RerunRequest
+	2,  // 38: hearth.api.v1.Jobs.JobSubmission:input_type -> hearth.api.v1.JobRef
+	18, // 39: hearth.api.v1.Jobs.ListWebhooks:input_type -> hearth.api.v1.ListWebhooksRequest
+	14, // 40: hearth.api.v1.Jobs.Logs:input_type -> hearth.api.v1.LogsRequest
+	21, // 41: hearth.api.v1.Schedules.SetSchedule:input_type -> hearth.api.v1.SetScheduleRequest
+	23, // 42: hearth.api.v1.Schedules.ListSchedules:input_type -> hearth.api.v1.ListSchedulesRequest
+	25, // 43: hearth.api.v1.Schedules.ScheduleStatus:input_type -> hearth.api.v1.ScheduleRef
+	25, // 44: hearth.api.v1.Schedules.ScheduleSubmission:input_type -> hearth.api.v1.ScheduleRef
+	26, // 45: hearth.api.v1.Schedules.RunSchedule:input_type -> hearth.api.v1.RunScheduleRequest
+	25, // 46: hearth.api.v1.Schedules.StopBackfill:input_type -> hearth.api.v1.ScheduleRef
+	25, // 47: hearth.api.v1.Schedules.DismissBackfill:input_type -> hearth.api.v1.ScheduleRef
+	25, // 48: hearth.api.v1.Schedules.PauseSchedule:input_type -> hearth.api.v1.ScheduleRef
+	25, // 49: hearth.api.v1.Schedules.ResumeSchedule:input_type -> hearth.api.v1.ScheduleRef
+	25, // 50: hearth.api.v1.Schedules.DeleteSchedule:input_type -> hearth.api.v1.ScheduleRef
+	35, // 51: hearth.api.v1.Workers.ListWorkers:input_type -> hearth.api.v1.ListWorkersRequest
+	2,  // 52: hearth.api.v1.Jobs.Submit:output_type -> hearth.api.v1.JobRef
+	5,  // 53: hearth.api.v1.Jobs.List:output_type -> hearth.api.v1.ListResponse
+	6,  // 54: hearth.api.v1.Jobs.Status:output_type -> hearth.api.v1.StatusResponse
+	7,  // 55: hearth.api.v1.Jobs.Why:output_type -> hearth.api.v1.Explanation
+	2,  // 56: hearth.api.v1.Jobs.Kill:output_type -> hearth.api.v1.JobRef
+	2,  // 57: hearth.api.v1.Jobs.Rerun:output_type -> hearth.api.v1.JobRef
+	17, // 58: hearth.api.v1.Jobs.JobSubmission:output_type -> hearth.api.v1.Submission
+	19, // 59: hearth.api.v1.Jobs.ListWebhooks:output_type -> hearth.api.v1.ListWebhooksResponse
+	15, // 60: hearth.api.v1.Jobs.Logs:output_type -> hearth.api.v1.LogsResponse
+	22, // 61: hearth.api.v1.Schedules.SetSchedule:output_type -> hearth.api.v1.SetScheduleResponse
+	24, // 62: hearth.api.v1.Schedules.ListSchedules:output_type -> hearth.api.v1.ListSchedulesResponse
+	31, // 63: hearth.api.v1.Schedules.ScheduleStatus:output_type -> hearth.api.v1.ScheduleStatusResponse
+	17, // 64: hearth.api.v1.Schedules.ScheduleSubmission:output_type -> hearth.api.v1.Submission
+	27, // 65: hearth.api.v1.Schedules.RunSchedule:output_type -> hearth.api.v1.RunScheduleResponse
+	30, // 66: hearth.api.v1.Schedules.StopBackfill:output_type -> hearth.api.v1.ChangeScheduleResponse
+	30, // 67: hearth.api.v1.Schedules.DismissBackfill:output_type -> hearth.api.v1.ChangeScheduleResponse
+	30, // 68: hearth.api.v1.Schedules.PauseSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	30, // 69: hearth.api.v1.Schedules.ResumeSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	30, // 70: hearth.api.v1.Schedules.DeleteSchedule:output_type -> hearth.api.v1.ChangeScheduleResponse
+	36, // 71: hearth.api.v1.Workers.ListWorkers:output_type -> hearth.api.v1.ListWorkersResponse
+	52, // [52:72] is the sub-list for method output_type
+	32, // [32:52] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_api_v1_api_proto_init() }
@@ -3589,7 +3919,7 @@ func file_api_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_v1_api_proto_rawDesc), len(file_api_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

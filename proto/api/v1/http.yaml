@@ -37,6 +37,10 @@ http:
     - selector: hearth.api.v1.Schedules.RunSchedule
       post: /v1/schedules/{user}/{name}/run
       body: "*"
+    - selector: hearth.api.v1.Schedules.StopBackfill
+      post: /v1/schedules/{user}/{name}/stop-backfill
+    - selector: hearth.api.v1.Schedules.DismissBackfill
+      post: /v1/schedules/{user}/{name}/dismiss-backfill
     - selector: hearth.api.v1.Schedules.PauseSchedule
       post: /v1/schedules/{user}/{name}/pause
     - selector: hearth.api.v1.Schedules.ResumeSchedule

@@ -29,6 +29,7 @@ type SetScheduleRequest struct {
 	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
 	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	After         string                 `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	AlsoAfter     []string               `protobuf:"bytes,5,rep,name=also_after,json=alsoAfter,proto3" json:"also_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +92,13 @@ func (x *SetScheduleRequest) GetAfter() string {
 	return ""
 }
 
+func (x *SetScheduleRequest) GetAlsoAfter() []string {
+	if x != nil {
+		return x.AlsoAfter
+	}
+	return nil
+}
+
 type RunScheduleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *ScheduleRef           `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
@@ -98,6 +106,8 @@ type RunScheduleRequest struct {
 	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
 	Only          bool                   `protobuf:"varint,5,opt,name=only,proto3" json:"only,omitempty"`
+	Missing       bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"`
+	DryRun        bool                   `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +177,180 @@ func (x *RunScheduleRequest) GetOnly() bool {
 	return false
 }
 
+func (x *RunScheduleRequest) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *RunScheduleRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type RunPlan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DueCount      int64                  `protobuf:"varint,1,opt,name=due_count,json=dueCount,proto3" json:"due_count,omitempty"`
+	RunCount      int64                  `protobuf:"varint,2,opt,name=run_count,json=runCount,proto3" json:"run_count,omitempty"`
+	Runs          []*PlanPart            `protobuf:"bytes,3,rep,name=runs,proto3" json:"runs,omitempty"`
+	Blocked       []*PlanPart            `protobuf:"bytes,4,rep,name=blocked,proto3" json:"blocked,omitempty"`
+	Unknown       []*PlanPart            `protobuf:"bytes,5,rep,name=unknown,proto3" json:"unknown,omitempty"`
+	Truncated     bool                   `protobuf:"varint,6,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunPlan) Reset() {
+	*x = RunPlan{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunPlan) ProtoMessage() {}
+
+func (x *RunPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunPlan.ProtoReflect.Descriptor instead.
+func (*RunPlan) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RunPlan) GetDueCount() int64 {
+	if x != nil {
+		return x.DueCount
+	}
+	return 0
+}
+
+func (x *RunPlan) GetRunCount() int64 {
+	if x != nil {
+		return x.RunCount
+	}
+	return 0
+}
+
+func (x *RunPlan) GetRuns() []*PlanPart {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *RunPlan) GetBlocked() []*PlanPart {
+	if x != nil {
+		return x.Blocked
+	}
+	return nil
+}
+
+func (x *RunPlan) GetUnknown() []*PlanPart {
+	if x != nil {
+		return x.Unknown
+	}
+	return nil
+}
+
+func (x *RunPlan) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+type PlanPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Steps         []string               `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`
+	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanPart) Reset() {
+	*x = PlanPart{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanPart) ProtoMessage() {}
+
+func (x *PlanPart) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanPart.ProtoReflect.Descriptor instead.
+func (*PlanPart) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PlanPart) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PlanPart) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *PlanPart) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *PlanPart) GetSteps() []string {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *PlanPart) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type SetScheduleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *ScheduleView          `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
@@ -180,7 +364,7 @@ type SetScheduleResponse struct {
 
 func (x *SetScheduleResponse) Reset() {
 	*x = SetScheduleResponse{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -192,7 +376,7 @@ func (x *SetScheduleResponse) String() string {
 func (*SetScheduleResponse) ProtoMessage() {}
 
 func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[2]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -205,7 +389,7 @@ func (x *SetScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheduleResponse.ProtoReflect.Descriptor instead.
 func (*SetScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SetScheduleResponse) GetSchedule() *ScheduleView {
@@ -253,7 +437,7 @@ type ScheduleRef struct {
 
 func (x *ScheduleRef) Reset() {
 	*x = ScheduleRef{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -265,7 +449,7 @@ func (x *ScheduleRef) String() string {
 func (*ScheduleRef) ProtoMessage() {}
 
 func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[3]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -278,7 +462,7 @@ func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRef.ProtoReflect.Descriptor instead.
 func (*ScheduleRef) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ScheduleRef) GetUser() string {
@@ -298,14 +482,14 @@ func (x *ScheduleRef) GetName() string {
 type ChangeScheduleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *ScheduleRef           `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"` // pause, resume or delete
+	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"` // a model.ScheduleAction
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -317,7 +501,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[4]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -330,7 +514,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ChangeScheduleRequest) GetSchedule() *ScheduleRef {
@@ -359,7 +543,7 @@ type SchedulesRequest struct {
 
 func (x *SchedulesRequest) Reset() {
 	*x = SchedulesRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +555,7 @@ func (x *SchedulesRequest) String() string {
 func (*SchedulesRequest) ProtoMessage() {}
 
 func (x *SchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[5]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +568,7 @@ func (x *SchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulesRequest.ProtoReflect.Descriptor instead.
 func (*SchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SchedulesRequest) GetUser() string {
@@ -420,7 +604,7 @@ type SchedulesView struct {
 
 func (x *SchedulesView) Reset() {
 	*x = SchedulesView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -432,7 +616,7 @@ func (x *SchedulesView) String() string {
 func (*SchedulesView) ProtoMessage() {}
 
 func (x *SchedulesView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[6]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -445,7 +629,7 @@ func (x *SchedulesView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulesView.ProtoReflect.Descriptor instead.
 func (*SchedulesView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SchedulesView) GetVersion() int64 {
@@ -477,33 +661,40 @@ func (x *SchedulesView) GetNextPageToken() string {
 }
 
 type ScheduleView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Queue         string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
-	Kind          string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
-	DeployMode    string                 `protobuf:"bytes,15,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
-	Cron          string                 `protobuf:"bytes,6,opt,name=cron,proto3" json:"cron,omitempty"`
-	TimeZone      string                 `protobuf:"bytes,7,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	Paused        bool                   `protobuf:"varint,8,opt,name=paused,proto3" json:"paused,omitempty"`
-	Notify        string                 `protobuf:"bytes,9,opt,name=notify,proto3" json:"notify,omitempty"`
-	Next          []string               `protobuf:"bytes,10,rep,name=next,proto3" json:"next,omitempty"`
-	SubmittedAt   string                 `protobuf:"bytes,11,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
-	LastSuccessAt string                 `protobuf:"bytes,12,opt,name=last_success_at,json=lastSuccessAt,proto3" json:"last_success_at,omitempty"`
-	Problems      []string               `protobuf:"bytes,13,rep,name=problems,proto3" json:"problems,omitempty"`
-	Runs          []*RunView             `protobuf:"bytes,14,rep,name=runs,proto3" json:"runs,omitempty"`
-	After         string                 `protobuf:"bytes,16,opt,name=after,proto3" json:"after,omitempty"`
-	Queued        []string               `protobuf:"bytes,17,rep,name=queued,proto3" json:"queued,omitempty"`
-	Backfill      *BackfillView          `protobuf:"bytes,18,opt,name=backfill,proto3" json:"backfill,omitempty"`
-	Chain         *ChainView             `protobuf:"bytes,19,opt,name=chain,proto3" json:"chain,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Version          int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Name             string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	User             string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	Queue            string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	Kind             string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
+	DeployMode       string                 `protobuf:"bytes,15,opt,name=deploy_mode,json=deployMode,proto3" json:"deploy_mode,omitempty"`
+	Cron             string                 `protobuf:"bytes,6,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone         string                 `protobuf:"bytes,7,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Paused           bool                   `protobuf:"varint,8,opt,name=paused,proto3" json:"paused,omitempty"`
+	Notify           string                 `protobuf:"bytes,9,opt,name=notify,proto3" json:"notify,omitempty"`
+	Next             []string               `protobuf:"bytes,10,rep,name=next,proto3" json:"next,omitempty"`
+	SubmittedAt      string                 `protobuf:"bytes,11,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
+	LastSuccessAt    string                 `protobuf:"bytes,12,opt,name=last_success_at,json=lastSuccessAt,proto3" json:"last_success_at,omitempty"`
+	Problems         []string               `protobuf:"bytes,13,rep,name=problems,proto3" json:"problems,omitempty"`
+	Runs             []*RunView             `protobuf:"bytes,14,rep,name=runs,proto3" json:"runs,omitempty"`
+	After            string                 `protobuf:"bytes,16,opt,name=after,proto3" json:"after,omitempty"`
+	Queued           []string               `protobuf:"bytes,17,rep,name=queued,proto3" json:"queued,omitempty"`
+	Backfill         *BackfillView          `protobuf:"bytes,18,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	Chain            *ChainView             `protobuf:"bytes,19,opt,name=chain,proto3" json:"chain,omitempty"`
+	Predecessors     []string               `protobuf:"bytes,20,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
+	Daily            bool                   `protobuf:"varint,21,opt,name=daily,proto3" json:"daily,omitempty"`
+	Latest           *DueView               `protobuf:"bytes,22,opt,name=latest,proto3" json:"latest,omitempty"`
+	Trouble          *DueView               `protobuf:"bytes,23,opt,name=trouble,proto3" json:"trouble,omitempty"`
+	Failed           []string               `protobuf:"bytes,24,rep,name=failed,proto3" json:"failed,omitempty"`
+	FailedCount      int64                  `protobuf:"varint,25,opt,name=failed_count,json=failedCount,proto3" json:"failed_count,omitempty"`
+	StoppedBackfills []*BackfillView        `protobuf:"bytes,26,rep,name=stopped_backfills,json=stoppedBackfills,proto3" json:"stopped_backfills,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ScheduleView) Reset() {
 	*x = ScheduleView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +706,7 @@ func (x *ScheduleView) String() string {
 func (*ScheduleView) ProtoMessage() {}
 
 func (x *ScheduleView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[7]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +719,7 @@ func (x *ScheduleView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleView.ProtoReflect.Descriptor instead.
 func (*ScheduleView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ScheduleView) GetVersion() int64 {
@@ -664,6 +855,171 @@ func (x *ScheduleView) GetChain() *ChainView {
 	return nil
 }
 
+func (x *ScheduleView) GetPredecessors() []string {
+	if x != nil {
+		return x.Predecessors
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetDaily() bool {
+	if x != nil {
+		return x.Daily
+	}
+	return false
+}
+
+func (x *ScheduleView) GetLatest() *DueView {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetTrouble() *DueView {
+	if x != nil {
+		return x.Trouble
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetFailed() []string {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetFailedCount() int64 {
+	if x != nil {
+		return x.FailedCount
+	}
+	return 0
+}
+
+func (x *ScheduleView) GetStoppedBackfills() []*BackfillView {
+	if x != nil {
+		return x.StoppedBackfills
+	}
+	return nil
+}
+
+type DueView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Due           string                 `protobuf:"bytes,1,opt,name=due,proto3" json:"due,omitempty"`
+	Count         int64                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	ByHand        bool                   `protobuf:"varint,3,opt,name=by_hand,json=byHand,proto3" json:"by_hand,omitempty"`
+	Status        string                 `protobuf:"bytes,4,opt,name=status,proto3" json:"status,omitempty"`
+	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	Id            string                 `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
+	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Queue         string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
+	StoppedBy     string                 `protobuf:"bytes,9,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	Since         string                 `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DueView) Reset() {
+	*x = DueView{}
+	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DueView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DueView) ProtoMessage() {}
+
+func (x *DueView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DueView.ProtoReflect.Descriptor instead.
+func (*DueView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DueView) GetDue() string {
+	if x != nil {
+		return x.Due
+	}
+	return ""
+}
+
+func (x *DueView) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *DueView) GetByHand() bool {
+	if x != nil {
+		return x.ByHand
+	}
+	return false
+}
+
+func (x *DueView) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *DueView) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DueView) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DueView) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *DueView) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *DueView) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *DueView) GetSince() string {
+	if x != nil {
+		return x.Since
+	}
+	return ""
+}
+
 type BackfillView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -676,13 +1032,18 @@ type BackfillView struct {
 	LastAt        string                 `protobuf:"bytes,8,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
 	StoppedBy     string                 `protobuf:"bytes,9,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
 	StoppedByRun  string                 `protobuf:"bytes,10,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	Step          string                 `protobuf:"bytes,11,opt,name=step,proto3" json:"step,omitempty"`
+	Missing       bool                   `protobuf:"varint,12,opt,name=missing,proto3" json:"missing,omitempty"`
+	Current       string                 `protobuf:"bytes,13,opt,name=current,proto3" json:"current,omitempty"`
+	From          string                 `protobuf:"bytes,14,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,15,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackfillView) Reset() {
 	*x = BackfillView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +1055,7 @@ func (x *BackfillView) String() string {
 func (*BackfillView) ProtoMessage() {}
 
 func (x *BackfillView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[8]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +1068,7 @@ func (x *BackfillView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillView.ProtoReflect.Descriptor instead.
 func (*BackfillView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BackfillView) GetIndex() uint64 {
@@ -780,17 +1141,58 @@ func (x *BackfillView) GetStoppedByRun() string {
 	return ""
 }
 
+func (x *BackfillView) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *BackfillView) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *BackfillView) GetCurrent() string {
+	if x != nil {
+		return x.Current
+	}
+	return ""
+}
+
+func (x *BackfillView) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *BackfillView) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 type ChainView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*ChainStep           `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
 	Rows          []*ChainRow            `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,4,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Daily         bool                   `protobuf:"varint,5,opt,name=daily,proto3" json:"daily,omitempty"`
+	ByHand        []*ChainRow            `protobuf:"bytes,6,rep,name=by_hand,json=byHand,proto3" json:"by_hand,omitempty"`
+	Earlier       string                 `protobuf:"bytes,7,opt,name=earlier,proto3" json:"earlier,omitempty"`
+	Backfills     []*BackfillView        `protobuf:"bytes,8,rep,name=backfills,proto3" json:"backfills,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChainView) Reset() {
 	*x = ChainView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +1204,7 @@ func (x *ChainView) String() string {
 func (*ChainView) ProtoMessage() {}
 
 func (x *ChainView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[9]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +1217,7 @@ func (x *ChainView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChainView.ProtoReflect.Descriptor instead.
 func (*ChainView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChainView) GetSteps() []*ChainStep {
@@ -832,18 +1234,62 @@ func (x *ChainView) GetRows() []*ChainRow {
 	return nil
 }
 
+func (x *ChainView) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ChainView) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *ChainView) GetDaily() bool {
+	if x != nil {
+		return x.Daily
+	}
+	return false
+}
+
+func (x *ChainView) GetByHand() []*ChainRow {
+	if x != nil {
+		return x.ByHand
+	}
+	return nil
+}
+
+func (x *ChainView) GetEarlier() string {
+	if x != nil {
+		return x.Earlier
+	}
+	return ""
+}
+
+func (x *ChainView) GetBackfills() []*BackfillView {
+	if x != nil {
+		return x.Backfills
+	}
+	return nil
+}
+
 type ChainStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	After         string                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	Paused        bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	Predecessors  []string               `protobuf:"bytes,4,rep,name=predecessors,proto3" json:"predecessors,omitempty"`
+	Queue         string                 `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChainStep) Reset() {
 	*x = ChainStep{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +1301,7 @@ func (x *ChainStep) String() string {
 func (*ChainStep) ProtoMessage() {}
 
 func (x *ChainStep) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[10]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +1314,7 @@ func (x *ChainStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChainStep.ProtoReflect.Descriptor instead.
 func (*ChainStep) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ChainStep) GetName() string {
@@ -892,17 +1338,32 @@ func (x *ChainStep) GetPaused() bool {
 	return false
 }
 
+func (x *ChainStep) GetPredecessors() []string {
+	if x != nil {
+		return x.Predecessors
+	}
+	return nil
+}
+
+func (x *ChainStep) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
 type ChainRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DueAt         string                 `protobuf:"bytes,1,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	Cells         []*ChainCell           `protobuf:"bytes,2,rep,name=cells,proto3" json:"cells,omitempty"`
+	Due           string                 `protobuf:"bytes,3,opt,name=due,proto3" json:"due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChainRow) Reset() {
 	*x = ChainRow{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +1375,7 @@ func (x *ChainRow) String() string {
 func (*ChainRow) ProtoMessage() {}
 
 func (x *ChainRow) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[11]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +1388,7 @@ func (x *ChainRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChainRow.ProtoReflect.Descriptor instead.
 func (*ChainRow) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ChainRow) GetDueAt() string {
@@ -944,17 +1405,27 @@ func (x *ChainRow) GetCells() []*ChainCell {
 	return nil
 }
 
+func (x *ChainRow) GetDue() string {
+	if x != nil {
+		return x.Due
+	}
+	return ""
+}
+
 type ChainCell struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Status        string                 `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	ElapsedMs     int64                  `protobuf:"varint,5,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChainCell) Reset() {
 	*x = ChainCell{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1437,7 @@ func (x *ChainCell) String() string {
 func (*ChainCell) ProtoMessage() {}
 
 func (x *ChainCell) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[12]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1450,7 @@ func (x *ChainCell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChainCell.ProtoReflect.Descriptor instead.
 func (*ChainCell) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ChainCell) GetState() string {
@@ -994,6 +1465,27 @@ func (x *ChainCell) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *ChainCell) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *ChainCell) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ChainCell) GetElapsedMs() int64 {
+	if x != nil {
+		return x.ElapsedMs
+	}
+	return 0
 }
 
 type RunView struct {
@@ -1011,13 +1503,14 @@ type RunView struct {
 	Extra         bool                   `protobuf:"varint,11,opt,name=extra,proto3" json:"extra,omitempty"`
 	StoppedBy     string                 `protobuf:"bytes,12,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
 	StoppedByRun  string                 `protobuf:"bytes,13,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	Due           string                 `protobuf:"bytes,14,opt,name=due,proto3" json:"due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunView) Reset() {
 	*x = RunView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1522,7 @@ func (x *RunView) String() string {
 func (*RunView) ProtoMessage() {}
 
 func (x *RunView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[13]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1535,7 @@ func (x *RunView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunView.ProtoReflect.Descriptor instead.
 func (*RunView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunView) GetId() string {
@@ -1136,6 +1629,13 @@ func (x *RunView) GetStoppedByRun() string {
 	return ""
 }
 
+func (x *RunView) GetDue() string {
+	if x != nil {
+		return x.Due
+	}
+	return ""
+}
+
 type RerunRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the full ID of a job
@@ -1146,7 +1646,7 @@ type RerunRequest struct {
 
 func (x *RerunRequest) Reset() {
 	*x = RerunRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1658,7 @@ func (x *RerunRequest) String() string {
 func (*RerunRequest) ProtoMessage() {}
 
 func (x *RerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[14]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1671,7 @@ func (x *RerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
 func (*RerunRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RerunRequest) GetId() string {
@@ -1194,13 +1694,15 @@ type RunResponse struct {
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Sizing        string                 `protobuf:"bytes,3,opt,name=sizing,proto3" json:"sizing,omitempty"`
 	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
+	Plan          *RunPlan               `protobuf:"bytes,5,opt,name=plan,proto3" json:"plan,omitempty"`
+	OldCode       bool                   `protobuf:"varint,6,opt,name=old_code,json=oldCode,proto3" json:"old_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunResponse) Reset() {
 	*x = RunResponse{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1714,7 @@ func (x *RunResponse) String() string {
 func (*RunResponse) ProtoMessage() {}
 
 func (x *RunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[15]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1727,7 @@ func (x *RunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunResponse.ProtoReflect.Descriptor instead.
 func (*RunResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunResponse) GetId() string {
@@ -1256,6 +1758,20 @@ func (x *RunResponse) GetWarning() string {
 	return ""
 }
 
+func (x *RunResponse) GetPlan() *RunPlan {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+func (x *RunResponse) GetOldCode() bool {
+	if x != nil {
+		return x.OldCode
+	}
+	return false
+}
+
 // Has either job or schedule.
 type SubmissionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1267,7 +1783,7 @@ type SubmissionRequest struct {
 
 func (x *SubmissionRequest) Reset() {
 	*x = SubmissionRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[16]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1795,7 @@ func (x *SubmissionRequest) String() string {
 func (*SubmissionRequest) ProtoMessage() {}
 
 func (x *SubmissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[16]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1808,7 @@ func (x *SubmissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionRequest.ProtoReflect.Descriptor instead.
 func (*SubmissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SubmissionRequest) GetJob() string {
@@ -1319,7 +1835,7 @@ type SetWebhookRequest struct {
 
 func (x *SetWebhookRequest) Reset() {
 	*x = SetWebhookRequest{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[17]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1847,7 @@ func (x *SetWebhookRequest) String() string {
 func (*SetWebhookRequest) ProtoMessage() {}
 
 func (x *SetWebhookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[17]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1860,7 @@ func (x *SetWebhookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhookRequest.ProtoReflect.Descriptor instead.
 func (*SetWebhookRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SetWebhookRequest) GetName() string {
@@ -1370,7 +1886,7 @@ type WebhookRef struct {
 
 func (x *WebhookRef) Reset() {
 	*x = WebhookRef{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[18]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1898,7 @@ func (x *WebhookRef) String() string {
 func (*WebhookRef) ProtoMessage() {}
 
 func (x *WebhookRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[18]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1911,7 @@ func (x *WebhookRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookRef.ProtoReflect.Descriptor instead.
 func (*WebhookRef) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WebhookRef) GetName() string {
@@ -1415,7 +1931,7 @@ type WebhooksView struct {
 
 func (x *WebhooksView) Reset() {
 	*x = WebhooksView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[19]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1943,7 @@ func (x *WebhooksView) String() string {
 func (*WebhooksView) ProtoMessage() {}
 
 func (x *WebhooksView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[19]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1956,7 @@ func (x *WebhooksView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhooksView.ProtoReflect.Descriptor instead.
 func (*WebhooksView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WebhooksView) GetVersion() int64 {
@@ -1471,7 +1987,7 @@ type WebhookView struct {
 
 func (x *WebhookView) Reset() {
 	*x = WebhookView{}
-	mi := &file_cluster_v1_jobs_proto_msgTypes[20]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1999,7 @@ func (x *WebhookView) String() string {
 func (*WebhookView) ProtoMessage() {}
 
 func (x *WebhookView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_jobs_proto_msgTypes[20]
+	mi := &file_cluster_v1_jobs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +2012,7 @@ func (x *WebhookView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookView.ProtoReflect.Descriptor instead.
 func (*WebhookView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_jobs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WebhookView) GetName() string {
@@ -1545,20 +2061,37 @@ var File_cluster_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x97\x01\n" +
+	"\x15cluster/v1/jobs.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xb6\x01\n" +
 	"\x12SetScheduleRequest\x12:\n" +
 	"\n" +
 	"submission\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.JobSpecR\n" +
 	"submission\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x12\x14\n" +
-	"\x05after\x18\x04 \x01(\tR\x05after\"\x9a\x01\n" +
+	"\x05after\x18\x04 \x01(\tR\x05after\x12\x1d\n" +
+	"\n" +
+	"also_after\x18\x05 \x03(\tR\talsoAfter\"\xcd\x01\n" +
 	"\x12RunScheduleRequest\x12:\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ScheduleRefR\bschedule\x12\x10\n" +
 	"\x03for\x18\x02 \x01(\tR\x03for\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12\x12\n" +
-	"\x04only\x18\x05 \x01(\bR\x04only\"\xbd\x01\n" +
+	"\x04only\x18\x05 \x01(\bR\x04only\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\x12\x17\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\"\x80\x02\n" +
+	"\aRunPlan\x12\x1b\n" +
+	"\tdue_count\x18\x01 \x01(\x03R\bdueCount\x12\x1b\n" +
+	"\trun_count\x18\x02 \x01(\x03R\brunCount\x12/\n" +
+	"\x04runs\x18\x03 \x03(\v2\x1b.hearth.cluster.v1.PlanPartR\x04runs\x125\n" +
+	"\ablocked\x18\x04 \x03(\v2\x1b.hearth.cluster.v1.PlanPartR\ablocked\x125\n" +
+	"\aunknown\x18\x05 \x03(\v2\x1b.hearth.cluster.v1.PlanPartR\aunknown\x12\x1c\n" +
+	"\ttruncated\x18\x06 \x01(\bR\ttruncated\"r\n" +
+	"\bPlanPart\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\x12\x14\n" +
+	"\x05steps\x18\x04 \x03(\tR\x05steps\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xbd\x01\n" +
 	"\x13SetScheduleResponse\x12;\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1f.hearth.cluster.v1.ScheduleViewR\bschedule\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\bR\aupdated\x12\x14\n" +
@@ -1582,7 +2115,7 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
 	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12=\n" +
 	"\tschedules\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ScheduleViewR\tschedules\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xc6\x04\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xf3\x06\n" +
 	"\fScheduleView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1604,7 +2137,27 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x05after\x18\x10 \x01(\tR\x05after\x12\x16\n" +
 	"\x06queued\x18\x11 \x03(\tR\x06queued\x12;\n" +
 	"\bbackfill\x18\x12 \x01(\v2\x1f.hearth.cluster.v1.BackfillViewR\bbackfill\x122\n" +
-	"\x05chain\x18\x13 \x01(\v2\x1c.hearth.cluster.v1.ChainViewR\x05chain\"\x94\x02\n" +
+	"\x05chain\x18\x13 \x01(\v2\x1c.hearth.cluster.v1.ChainViewR\x05chain\x12\"\n" +
+	"\fpredecessors\x18\x14 \x03(\tR\fpredecessors\x12\x14\n" +
+	"\x05daily\x18\x15 \x01(\bR\x05daily\x122\n" +
+	"\x06latest\x18\x16 \x01(\v2\x1a.hearth.cluster.v1.DueViewR\x06latest\x124\n" +
+	"\atrouble\x18\x17 \x01(\v2\x1a.hearth.cluster.v1.DueViewR\atrouble\x12\x16\n" +
+	"\x06failed\x18\x18 \x03(\tR\x06failed\x12!\n" +
+	"\ffailed_count\x18\x19 \x01(\x03R\vfailedCount\x12L\n" +
+	"\x11stopped_backfills\x18\x1a \x03(\v2\x1f.hearth.cluster.v1.BackfillViewR\x10stoppedBackfills\"\xeb\x01\n" +
+	"\aDueView\x12\x10\n" +
+	"\x03due\x18\x01 \x01(\tR\x03due\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\x12\x17\n" +
+	"\aby_hand\x18\x03 \x01(\bR\x06byHand\x12\x16\n" +
+	"\x06status\x18\x04 \x01(\tR\x06status\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x0e\n" +
+	"\x02id\x18\x06 \x01(\tR\x02id\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queue\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\t \x01(\tR\tstoppedBy\x12\x14\n" +
+	"\x05since\x18\n" +
+	" \x01(\tR\x05since\"\x80\x03\n" +
 	"\fBackfillView\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -1618,20 +2171,38 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"stopped_by\x18\t \x01(\tR\tstoppedBy\x12$\n" +
 	"\x0estopped_by_run\x18\n" +
-	" \x01(\tR\fstoppedByRun\"p\n" +
+	" \x01(\tR\fstoppedByRun\x12\x12\n" +
+	"\x04step\x18\v \x01(\tR\x04step\x12\x18\n" +
+	"\amissing\x18\f \x01(\bR\amissing\x12\x18\n" +
+	"\acurrent\x18\r \x01(\tR\acurrent\x12\x12\n" +
+	"\x04from\x18\x0e \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x0f \x01(\tR\x02to\"\xc6\x02\n" +
 	"\tChainView\x122\n" +
 	"\x05steps\x18\x01 \x03(\v2\x1c.hearth.cluster.v1.ChainStepR\x05steps\x12/\n" +
-	"\x04rows\x18\x02 \x03(\v2\x1b.hearth.cluster.v1.ChainRowR\x04rows\"M\n" +
+	"\x04rows\x18\x02 \x03(\v2\x1b.hearth.cluster.v1.ChainRowR\x04rows\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x1b\n" +
+	"\ttime_zone\x18\x04 \x01(\tR\btimeZone\x12\x14\n" +
+	"\x05daily\x18\x05 \x01(\bR\x05daily\x124\n" +
+	"\aby_hand\x18\x06 \x03(\v2\x1b.hearth.cluster.v1.ChainRowR\x06byHand\x12\x18\n" +
+	"\aearlier\x18\a \x01(\tR\aearlier\x12=\n" +
+	"\tbackfills\x18\b \x03(\v2\x1f.hearth.cluster.v1.BackfillViewR\tbackfills\"\x87\x01\n" +
 	"\tChainStep\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x12\x16\n" +
-	"\x06paused\x18\x03 \x01(\bR\x06paused\"U\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\"\n" +
+	"\fpredecessors\x18\x04 \x03(\tR\fpredecessors\x12\x14\n" +
+	"\x05queue\x18\x05 \x01(\tR\x05queue\"g\n" +
 	"\bChainRow\x12\x15\n" +
 	"\x06due_at\x18\x01 \x01(\tR\x05dueAt\x122\n" +
-	"\x05cells\x18\x02 \x03(\v2\x1c.hearth.cluster.v1.ChainCellR\x05cells\"1\n" +
+	"\x05cells\x18\x02 \x03(\v2\x1c.hearth.cluster.v1.ChainCellR\x05cells\x12\x10\n" +
+	"\x03due\x18\x03 \x01(\tR\x03due\"\x80\x01\n" +
 	"\tChainCell\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xf2\x02\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
+	"\x06status\x18\x03 \x01(\tR\x06status\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18\x05 \x01(\x03R\telapsedMs\"\x84\x03\n" +
 	"\aRunView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -1649,15 +2220,18 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x05extra\x18\v \x01(\bR\x05extra\x12\x1d\n" +
 	"\n" +
 	"stopped_by\x18\f \x01(\tR\tstoppedBy\x12$\n" +
-	"\x0estopped_by_run\x18\r \x01(\tR\fstoppedByRun\"2\n" +
+	"\x0estopped_by_run\x18\r \x01(\tR\fstoppedByRun\x12\x10\n" +
+	"\x03due\x18\x0e \x01(\tR\x03due\"2\n" +
 	"\fRerunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04only\x18\x02 \x01(\bR\x04only\"e\n" +
+	"\x04only\x18\x02 \x01(\bR\x04only\"\xb0\x01\n" +
 	"\vRunResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06sizing\x18\x03 \x01(\tR\x06sizing\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\"a\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\x12.\n" +
+	"\x04plan\x18\x05 \x01(\v2\x1a.hearth.cluster.v1.RunPlanR\x04plan\x12\x19\n" +
+	"\bold_code\x18\x06 \x01(\bR\aoldCode\"a\n" +
 	"\x11SubmissionRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12:\n" +
 	"\bschedule\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ScheduleRefR\bschedule\"9\n" +
@@ -1678,12 +2252,13 @@ const file_cluster_v1_jobs_proto_rawDesc = "" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\x05 \x01(\tR\tlastError\x12\x1c\n" +
-	"\tencrypted\x18\x06 \x01(\bR\tencrypted2\x88\x04\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted2\xe2\x04\n" +
 	"\tSchedules\x12\\\n" +
 	"\vSetSchedule\x12%.hearth.cluster.v1.SetScheduleRequest\x1a&.hearth.cluster.v1.SetScheduleResponse\x12T\n" +
 	"\x0eChangeSchedule\x12(.hearth.cluster.v1.ChangeScheduleRequest\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
 	"\vRunSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1e.hearth.cluster.v1.RunResponse\x12W\n" +
-	"\x0eRunScheduleFor\x12%.hearth.cluster.v1.RunScheduleRequest\x1a\x1e.hearth.cluster.v1.RunResponse\x12R\n" +
+	"\x0eRunScheduleFor\x12%.hearth.cluster.v1.RunScheduleRequest\x1a\x1e.hearth.cluster.v1.RunResponse\x12X\n" +
+	"\x0fPlanScheduleRun\x12%.hearth.cluster.v1.RunScheduleRequest\x1a\x1e.hearth.cluster.v1.RunResponse\x12R\n" +
 	"\tSchedules\x12#.hearth.cluster.v1.SchedulesRequest\x1a .hearth.cluster.v1.SchedulesView\x12K\n" +
 	"\bSchedule\x12\x1e.hearth.cluster.v1.ScheduleRef\x1a\x1f.hearth.cluster.v1.ScheduleView2\xab\x01\n" +
 	"\vSubmissions\x12H\n" +
@@ -1708,77 +2283,91 @@ func file_cluster_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_jobs_proto_rawDescData
 }
 
-var file_cluster_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_cluster_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_cluster_v1_jobs_proto_goTypes = []any{
 	(*SetScheduleRequest)(nil),    // 0: hearth.cluster.v1.SetScheduleRequest
 	(*RunScheduleRequest)(nil),    // 1: hearth.cluster.v1.RunScheduleRequest
-	(*SetScheduleResponse)(nil),   // 2: hearth.cluster.v1.SetScheduleResponse
-	(*ScheduleRef)(nil),           // 3: hearth.cluster.v1.ScheduleRef
-	(*ChangeScheduleRequest)(nil), // 4: hearth.cluster.v1.ChangeScheduleRequest
-	(*SchedulesRequest)(nil),      // 5: hearth.cluster.v1.SchedulesRequest
-	(*SchedulesView)(nil),         // 6: hearth.cluster.v1.SchedulesView
-	(*ScheduleView)(nil),          // 7: hearth.cluster.v1.ScheduleView
-	(*BackfillView)(nil),          // 8: hearth.cluster.v1.BackfillView
-	(*ChainView)(nil),             // 9: hearth.cluster.v1.ChainView
-	(*ChainStep)(nil),             // 10: hearth.cluster.v1.ChainStep
-	(*ChainRow)(nil),              // 11: hearth.cluster.v1.ChainRow
-	(*ChainCell)(nil),             // 12: hearth.cluster.v1.ChainCell
-	(*RunView)(nil),               // 13: hearth.cluster.v1.RunView
-	(*RerunRequest)(nil),          // 14: hearth.cluster.v1.RerunRequest
-	(*RunResponse)(nil),           // 15: hearth.cluster.v1.RunResponse
-	(*SubmissionRequest)(nil),     // 16: hearth.cluster.v1.SubmissionRequest
-	(*SetWebhookRequest)(nil),     // 17: hearth.cluster.v1.SetWebhookRequest
-	(*WebhookRef)(nil),            // 18: hearth.cluster.v1.WebhookRef
-	(*WebhooksView)(nil),          // 19: hearth.cluster.v1.WebhooksView
-	(*WebhookView)(nil),           // 20: hearth.cluster.v1.WebhookView
-	(*JobSpec)(nil),               // 21: hearth.cluster.v1.JobSpec
-	(*StalenessView)(nil),         // 22: hearth.cluster.v1.StalenessView
-	(*Empty)(nil),                 // 23: hearth.cluster.v1.Empty
+	(*RunPlan)(nil),               // 2: hearth.cluster.v1.RunPlan
+	(*PlanPart)(nil),              // 3: hearth.cluster.v1.PlanPart
+	(*SetScheduleResponse)(nil),   // 4: hearth.cluster.v1.SetScheduleResponse
+	(*ScheduleRef)(nil),           // 5: hearth.cluster.v1.ScheduleRef
+	(*ChangeScheduleRequest)(nil), // 6: hearth.cluster.v1.ChangeScheduleRequest
+	(*SchedulesRequest)(nil),      // 7: hearth.cluster.v1.SchedulesRequest
+	(*SchedulesView)(nil),         // 8: hearth.cluster.v1.SchedulesView
+	(*ScheduleView)(nil),          // 9: hearth.cluster.v1.ScheduleView
+	(*DueView)(nil),               // 10: hearth.cluster.v1.DueView
+	(*BackfillView)(nil),          // 11: hearth.cluster.v1.BackfillView
+	(*ChainView)(nil),             // 12: hearth.cluster.v1.ChainView
+	(*ChainStep)(nil),             // 13: hearth.cluster.v1.ChainStep
+	(*ChainRow)(nil),              // 14: hearth.cluster.v1.ChainRow
+	(*ChainCell)(nil),             // 15: hearth.cluster.v1.ChainCell
+	(*RunView)(nil),               // 16: hearth.cluster.v1.RunView
+	(*RerunRequest)(nil),          // 17: hearth.cluster.v1.RerunRequest
+	(*RunResponse)(nil),           // 18: hearth.cluster.v1.RunResponse
+	(*SubmissionRequest)(nil),     // 19: hearth.cluster.v1.SubmissionRequest
+	(*SetWebhookRequest)(nil),     // 20: hearth.cluster.v1.SetWebhookRequest
+	(*WebhookRef)(nil),            // 21: hearth.cluster.v1.WebhookRef
+	(*WebhooksView)(nil),          // 22: hearth.cluster.v1.WebhooksView
+	(*WebhookView)(nil),           // 23: hearth.cluster.v1.WebhookView
+	(*JobSpec)(nil),               // 24: hearth.cluster.v1.JobSpec
+	(*StalenessView)(nil),         // 25: hearth.cluster.v1.StalenessView
+	(*Empty)(nil),                 // 26: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_jobs_proto_depIdxs = []int32{
-	21, // 0: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.JobSpec
-	3,  // 1: hearth.cluster.v1.RunScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	7,  // 2: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView
-	3,  // 3: hearth.cluster.v1.ChangeScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	22, // 4: hearth.cluster.v1.SchedulesView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	7,  // 5: hearth.cluster.v1.SchedulesView.schedules:type_name -> hearth.cluster.v1.ScheduleView
-	13, // 6: hearth.cluster.v1.ScheduleView.runs:type_name -> hearth.cluster.v1.RunView
-	8,  // 7: hearth.cluster.v1.ScheduleView.backfill:type_name -> hearth.cluster.v1.BackfillView
-	9,  // 8: hearth.cluster.v1.ScheduleView.chain:type_name -> hearth.cluster.v1.ChainView
-	10, // 9: hearth.cluster.v1.ChainView.steps:type_name -> hearth.cluster.v1.ChainStep
-	11, // 10: hearth.cluster.v1.ChainView.rows:type_name -> hearth.cluster.v1.ChainRow
-	12, // 11: hearth.cluster.v1.ChainRow.cells:type_name -> hearth.cluster.v1.ChainCell
-	3,  // 12: hearth.cluster.v1.SubmissionRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
-	20, // 13: hearth.cluster.v1.WebhooksView.webhooks:type_name -> hearth.cluster.v1.WebhookView
-	0,  // 14: hearth.cluster.v1.Schedules.SetSchedule:input_type -> hearth.cluster.v1.SetScheduleRequest
-	4,  // 15: hearth.cluster.v1.Schedules.ChangeSchedule:input_type -> hearth.cluster.v1.ChangeScheduleRequest
-	3,  // 16: hearth.cluster.v1.Schedules.RunSchedule:input_type -> hearth.cluster.v1.ScheduleRef
-	1,  // 17: hearth.cluster.v1.Schedules.RunScheduleFor:input_type -> hearth.cluster.v1.RunScheduleRequest
-	5,  // 18: hearth.cluster.v1.Schedules.Schedules:input_type -> hearth.cluster.v1.SchedulesRequest
-	3,  // 19: hearth.cluster.v1.Schedules.Schedule:input_type -> hearth.cluster.v1.ScheduleRef
-	14, // 20: hearth.cluster.v1.Submissions.Rerun:input_type -> hearth.cluster.v1.RerunRequest
-	16, // 21: hearth.cluster.v1.Submissions.ReadSubmission:input_type -> hearth.cluster.v1.SubmissionRequest
-	17, // 22: hearth.cluster.v1.Webhooks.SetWebhook:input_type -> hearth.cluster.v1.SetWebhookRequest
-	18, // 23: hearth.cluster.v1.Webhooks.DeleteWebhook:input_type -> hearth.cluster.v1.WebhookRef
-	18, // 24: hearth.cluster.v1.Webhooks.TestWebhook:input_type -> hearth.cluster.v1.WebhookRef
-	23, // 25: hearth.cluster.v1.Webhooks.Webhooks:input_type -> hearth.cluster.v1.Empty
-	2,  // 26: hearth.cluster.v1.Schedules.SetSchedule:output_type -> hearth.cluster.v1.SetScheduleResponse
-	23, // 27: hearth.cluster.v1.Schedules.ChangeSchedule:output_type -> hearth.cluster.v1.Empty
-	15, // 28: hearth.cluster.v1.Schedules.RunSchedule:output_type -> hearth.cluster.v1.RunResponse
-	15, // 29: hearth.cluster.v1.Schedules.RunScheduleFor:output_type -> hearth.cluster.v1.RunResponse
-	6,  // 30: hearth.cluster.v1.Schedules.Schedules:output_type -> hearth.cluster.v1.SchedulesView
-	7,  // 31: hearth.cluster.v1.Schedules.Schedule:output_type -> hearth.cluster.v1.ScheduleView
-	15, // 32: hearth.cluster.v1.Submissions.Rerun:output_type -> hearth.cluster.v1.RunResponse
-	21, // 33: hearth.cluster.v1.Submissions.ReadSubmission:output_type -> hearth.cluster.v1.JobSpec
-	23, // 34: hearth.cluster.v1.Webhooks.SetWebhook:output_type -> hearth.cluster.v1.Empty
-	23, // 35: hearth.cluster.v1.Webhooks.DeleteWebhook:output_type -> hearth.cluster.v1.Empty
-	23, // 36: hearth.cluster.v1.Webhooks.TestWebhook:output_type -> hearth.cluster.v1.Empty
-	19, // 37: hearth.cluster.v1.Webhooks.Webhooks:output_type -> hearth.cluster.v1.WebhooksView
-	26, // [26:38] is the sub-list for method output_type
-	14, // [14:26] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	24, // 0: hearth.cluster.v1.SetScheduleRequest.submission:type_name -> hearth.cluster.v1.JobSpec
+	5,  // 1: hearth.cluster.v1.RunScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	3,  // 2: hearth.cluster.v1.RunPlan.runs:type_name -> hearth.cluster.v1.PlanPart
+	3,  // 3: hearth.cluster.v1.RunPlan.blocked:type_name -> hearth.cluster.v1.PlanPart
+	3,  // 4: hearth.cluster.v1.RunPlan.unknown:type_name -> hearth.cluster.v1.PlanPart
+	9,  // 5: hearth.cluster.v1.SetScheduleResponse.schedule:type_name -> hearth.cluster.v1.ScheduleView
+	5,  // 6: hearth.cluster.v1.ChangeScheduleRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	25, // 7: hearth.cluster.v1.SchedulesView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	9,  // 8: hearth.cluster.v1.SchedulesView.schedules:type_name -> hearth.cluster.v1.ScheduleView
+	16, // 9: hearth.cluster.v1.ScheduleView.runs:type_name -> hearth.cluster.v1.RunView
+	11, // 10: hearth.cluster.v1.ScheduleView.backfill:type_name -> hearth.cluster.v1.BackfillView
+	12, // 11: hearth.cluster.v1.ScheduleView.chain:type_name -> hearth.cluster.v1.ChainView
+	10, // 12: hearth.cluster.v1.ScheduleView.latest:type_name -> hearth.cluster.v1.DueView
+	10, // 13: hearth.cluster.v1.ScheduleView.trouble:type_name -> hearth.cluster.v1.DueView
+	11, // 14: hearth.cluster.v1.ScheduleView.stopped_backfills:type_name -> hearth.cluster.v1.BackfillView
+	13, // 15: hearth.cluster.v1.ChainView.steps:type_name -> hearth.cluster.v1.ChainStep
+	14, // 16: hearth.cluster.v1.ChainView.rows:type_name -> hearth.cluster.v1.ChainRow
+	14, // 17: hearth.cluster.v1.ChainView.by_hand:type_name -> hearth.cluster.v1.ChainRow
+	11, // 18: hearth.cluster.v1.ChainView.backfills:type_name -> hearth.cluster.v1.BackfillView
+	15, // 19: hearth.cluster.v1.ChainRow.cells:type_name -> hearth.cluster.v1.ChainCell
+	2,  // 20: hearth.cluster.v1.RunResponse.plan:type_name -> hearth.cluster.v1.RunPlan
+	5,  // 21: hearth.cluster.v1.SubmissionRequest.schedule:type_name -> hearth.cluster.v1.ScheduleRef
+	23, // 22: hearth.cluster.v1.WebhooksView.webhooks:type_name -> hearth.cluster.v1.WebhookView
+	0,  // 23: hearth.cluster.v1.Schedules.SetSchedule:input_type -> hearth.cluster.v1.SetScheduleRequest
+	6,  // 24: hearth.cluster.v1.Schedules.ChangeSchedule:input_type -> hearth.cluster.v1.ChangeScheduleRequest
+	5,  // 25: hearth.cluster.v1.Schedules.RunSchedule:input_type -> hearth.cluster.v1.ScheduleRef
+	1,  // 26: hearth.cluster.v1.Schedules.RunScheduleFor:input_type -> hearth.cluster.v1.RunScheduleRequest
+	1,  // 27: hearth.cluster.v1.Schedules.PlanScheduleRun:input_type -> hearth.cluster.v1.RunScheduleRequest
+	7,  // 28: hearth.cluster.v1.Schedules.Schedules:input_type -> hearth.cluster.v1.SchedulesRequest
+	5,  // 29: hearth.cluster.v1.Schedules.Schedule:input_type -> hearth.cluster.v1.ScheduleRef
+	17, // 30: hearth.cluster.v1.Submissions.Rerun:input_type -> hearth.cluster.v1.RerunRequest
+	19, // 31: hearth.cluster.v1.Submissions.ReadSubmission:input_type -> hearth.cluster.v1.SubmissionRequest
+	20, // 32: hearth.cluster.v1.Webhooks.SetWebhook:input_type -> hearth.cluster.v1.SetWebhookRequest
+	21, // 33: hearth.cluster.v1.Webhooks.DeleteWebhook:input_type -> hearth.cluster.v1.WebhookRef
+	21, // 34: hearth.cluster.v1.Webhooks.TestWebhook:input_type -> hearth.cluster.v1.WebhookRef
+	26, // 35: hearth.cluster.v1.Webhooks.Webhooks:input_type -> hearth.cluster.v1.Empty
+	4,  // 36: hearth.cluster.v1.Schedules.SetSchedule:output_type -> hearth.cluster.v1.SetScheduleResponse
+	26, // 37: hearth.cluster.v1.Schedules.ChangeSchedule:output_type -> hearth.cluster.v1.Empty
+	18, // 38: hearth.cluster.v1.Schedules.RunSchedule:output_type -> hearth.cluster.v1.RunResponse
+	18, // 39: hearth.cluster.v1.Schedules.RunScheduleFor:output_type -> hearth.cluster.v1.RunResponse
+	18, // 40: hearth.cluster.v1.Schedules.PlanScheduleRun:output_type -> hearth.cluster.v1.RunResponse
+	8,  // 41: hearth.cluster.v1.Schedules.Schedules:output_type -> hearth.cluster.v1.SchedulesView
+	9,  // 42: hearth.cluster.v1.Schedules.Schedule:output_type -> hearth.cluster.v1.ScheduleView
+	18, // 43: hearth.cluster.v1.Submissions.Rerun:output_type -> hearth.cluster.v1.RunResponse
+	24, // 44: hearth.cluster.v1.Submissions.ReadSubmission:output_type -> hearth.cluster.v1.JobSpec
+	26, // 45: hearth.cluster.v1.Webhooks.SetWebhook:output_type -> hearth.cluster.v1.Empty
+	26, // 46: hearth.cluster.v1.Webhooks.DeleteWebhook:output_type -> hearth.cluster.v1.Empty
+	26, // 47: hearth.cluster.v1.Webhooks.TestWebhook:output_type -> hearth.cluster.v1.Empty
+	22, // 48: hearth.cluster.v1.Webhooks.Webhooks:output_type -> hearth.cluster.v1.WebhooksView
+	36, // [36:49] is the sub-list for method output_type
+	23, // [23:36] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_jobs_proto_init() }
@@ -1794,7 +2383,7 @@ func file_cluster_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_jobs_proto_rawDesc), len(file_cluster_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

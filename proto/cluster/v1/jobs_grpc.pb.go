@@ -21,12 +21,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Schedules_SetSchedule_FullMethodName    = "/hearth.cluster.v1.Schedules/SetSchedule"
-	Schedules_ChangeSchedule_FullMethodName = "/hearth.cluster.v1.Schedules/ChangeSchedule"
-	Schedules_RunSchedule_FullMethodName    = "/hearth.cluster.v1.Schedules/RunSchedule"
-	Schedules_RunScheduleFor_FullMethodName = "/hearth.cluster.v1.Schedules/RunScheduleFor"
-	Schedules_Schedules_FullMethodName      = "/hearth.cluster.v1.Schedules/Schedules"
-	Schedules_Schedule_FullMethodName       = "/hearth.cluster.v1.Schedules/Schedule"
+	Schedules_SetSchedule_FullMethodName     = "/hearth.cluster.v1.Schedules/SetSchedule"
+	Schedules_ChangeSchedule_FullMethodName  = "/hearth.cluster.v1.Schedules/ChangeSchedule"
+	Schedules_RunSchedule_FullMethodName     = "/hearth.cluster.v1.Schedules/RunSchedule"
+	Schedules_RunScheduleFor_FullMethodName  = "/hearth.cluster.v1.Schedules/RunScheduleFor"
+	Schedules_PlanScheduleRun_FullMethodName = "/hearth.cluster.v1.Schedules/PlanScheduleRun"
+	Schedules_Schedules_FullMethodName       = "/hearth.cluster.v1.Schedules/Schedules"
+	Schedules_Schedule_FullMethodName        = "/hearth.cluster.v1.Schedules/Schedule"
 )
 
 // SchedulesClient is the client API for Schedules service.
@@ -38,6 +39,8 @@ type SchedulesClient interface {
 	RunSchedule(ctx context.Context, in *ScheduleRef, opts ...grpc.CallOption) (*RunResponse, error)
 	// A method of its own, so that an older master refuses the request instead of running for the present time.
 	RunScheduleFor(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunResponse, error)
+	// For a request with missing or dry_run, which an older master would ignore.
+	PlanScheduleRun(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunResponse, error)
 	Schedules(ctx context.Context, in *SchedulesRequest, opts ...grpc.CallOption) (*SchedulesView, error)
 	Schedule(ctx context.Context, in *ScheduleRef, opts ...grpc.CallOption) (*ScheduleView, error)
 }
@@ -90,6 +93,16 @@ func (c *schedulesClient) RunScheduleFor(ctx context.Context, in *RunScheduleReq
 	return out, nil
 }
 
+func (c *schedulesClient) PlanScheduleRun(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RunResponse)
+	err := c.cc.Invoke(ctx, Schedules_PlanScheduleRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *schedulesClient) Schedules(ctx context.Context, in *SchedulesRequest, opts ...grpc.CallOption) (*SchedulesView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SchedulesView)
@@ -119,6 +132,8 @@ type SchedulesServer interface {
 	RunSchedule(context.Context, *ScheduleRef) (*RunResponse, error)
 	// A method of its own, so that an older master refuses the request instead of running for the present time.
 	RunScheduleFor(context.Context, *RunScheduleRequest) (*RunResponse, error)
+	// For a request with missing or dry_run, which an older master would ignore.
+	PlanScheduleRun(context.Context, *RunScheduleRequest) (*RunResponse, error)
 	Schedules(context.Context, *SchedulesRequest) (*SchedulesView, error)
 	Schedule(context.Context, *ScheduleRef) (*ScheduleView, error)
 	mustEmbedUnimplementedSchedulesServer()
@@ -142,6 +157,9 @@ func (UnimplementedSchedulesServer) RunSchedule(context.Context, *ScheduleRef) (
 }
 func (UnimplementedSchedulesServer) RunScheduleFor(context.Context, *RunScheduleRequest) (*RunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunScheduleFor not implemented")
+}
+func (UnimplementedSchedulesServer) PlanScheduleRun(context.Context, *RunScheduleRequest) (*RunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanScheduleRun not implemented")
 }
 func (UnimplementedSchedulesServer) Schedules(context.Context, *SchedulesRequest) (*SchedulesView, error) {
 	return nil, status.Error(codes.Unimplemented, "method Schedules not implemented")
@@ -242,6 +260,24 @@ func _Schedules_RunScheduleFor_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Schedules_PlanScheduleRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RunScheduleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SchedulesServer).PlanScheduleRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Schedules_PlanScheduleRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SchedulesServer).PlanScheduleRun(ctx, req.(*RunScheduleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Schedules_Schedules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SchedulesRequest)
 	if err := dec(in); err != nil {
@@ -300,6 +336,10 @@ var Schedules_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RunScheduleFor",
 			Handler:    _Schedules_RunScheduleFor_Handler,
+		},
+		{
+			MethodName: "PlanScheduleRun",
+			Handler:    _Schedules_PlanScheduleRun_Handler,
 		},
 		{
 			MethodName: "Schedules",

@@ -4047,12 +4047,15 @@ func (x *KillDrivers) GetReason() string {
 
 // Creates or updates the caller's schedule with the submission's name.
 type SetSchedule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Submission    *JobSpec               `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
-	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
-	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	Advance       *Advance               `protobuf:"bytes,4,opt,name=advance,proto3" json:"advance,omitempty"` // from 0 for a new schedule
-	After         string                 `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`     // the predecessor, in place of cron and time_zone; needs feature level 3
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Submission *JobSpec               `protobuf:"bytes,1,opt,name=submission,proto3" json:"submission,omitempty"`
+	Cron       string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone   string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Advance    *Advance               `protobuf:"bytes,4,opt,name=advance,proto3" json:"advance,omitempty"` // from 0 for a new schedule
+	After      string                 `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`     // the predecessor, in place of cron and time_zone; needs feature level 3
+	// These need feature level 4.
+	AlsoAfter     []string `protobuf:"bytes,6,rep,name=also_after,json=alsoAfter,proto3" json:"also_after,omitempty"` // further predecessors
+	Times         *Times   `protobuf:"bytes,7,opt,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4122,7 +4125,152 @@ func (x *SetSchedule) GetAfter() string {
 	return ""
 }
 
-// Pauses, resumes or deletes a schedule.
+func (x *SetSchedule) GetAlsoAfter() []string {
+	if x != nil {
+		return x.AlsoAfter
+	}
+	return nil
+}
+
+func (x *SetSchedule) GetTimes() *Times {
+	if x != nil {
+		return x.Times
+	}
+	return nil
+}
+
+// What the leader has computed from the cron expression that a SetSchedule gives a schedule.
+type Times struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Daily   bool                   `protobuf:"varint,1,opt,name=daily,proto3" json:"daily,omitempty"`                    // it is due at most once a day
+	NextKey int64                  `protobuf:"varint,2,opt,name=next_key,json=nextKey,proto3" json:"next_key,omitempty"` // the first due time that is still to come
+	// The expressions of related steps that are due whenever the new one is.
+	Covering []*Calendar `protobuf:"bytes,3,rep,name=covering,proto3" json:"covering,omitempty"`
+	// The dates that have not run yet, but whose time has passed with the new hour or zone.
+	CatchUp       []*QueuedRun `protobuf:"bytes,4,rep,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Times) Reset() {
+	*x = Times{}
+	mi := &file_replog_v1_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Times) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Times) ProtoMessage() {}
+
+func (x *Times) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Times.ProtoReflect.Descriptor instead.
+func (*Times) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Times) GetDaily() bool {
+	if x != nil {
+		return x.Daily
+	}
+	return false
+}
+
+func (x *Times) GetNextKey() int64 {
+	if x != nil {
+		return x.NextKey
+	}
+	return 0
+}
+
+func (x *Times) GetCovering() []*Calendar {
+	if x != nil {
+		return x.Covering
+	}
+	return nil
+}
+
+func (x *Times) GetCatchUp() []*QueuedRun {
+	if x != nil {
+		return x.CatchUp
+	}
+	return nil
+}
+
+type Calendar struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cron          string                 `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Same          bool                   `protobuf:"varint,3,opt,name=same,proto3" json:"same,omitempty"` // it has no other due times either
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Calendar) Reset() {
+	*x = Calendar{}
+	mi := &file_replog_v1_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Calendar) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Calendar) ProtoMessage() {}
+
+func (x *Calendar) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
+func (*Calendar) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *Calendar) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *Calendar) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *Calendar) GetSame() bool {
+	if x != nil {
+		return x.Same
+	}
+	return false
+}
+
+// Pauses, resumes or deletes a schedule. The actions on its backfills need feature level 4.
 type ChangeSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -4134,7 +4282,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4294,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4307,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -4196,17 +4344,19 @@ type RunSchedule struct {
 	DueWall     int64    `protobuf:"varint,6,opt,name=due_wall,json=dueWall,proto3" json:"due_wall,omitempty"` // the time to run; 0: none
 	Refusal     string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                 // why the leader cannot start the job, if it cannot
 	// The rest needs feature level 3.
-	Only          bool           `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`         // at a user's request: no later step follows
-	Past          bool           `protobuf:"varint,9,opt,name=past,proto3" json:"past,omitempty"`         // at a user's request: the run is for a past due time
-	Waiting       *Waiting       `protobuf:"bytes,10,opt,name=waiting,proto3" json:"waiting,omitempty"`   // set by the leader in place of advance
-	Backfill      *BackfillRange `protobuf:"bytes,11,opt,name=backfill,proto3" json:"backfill,omitempty"` // at a user's request, in place of a submission
+	Only     bool           `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`         // at a user's request: no later step follows
+	Past     bool           `protobuf:"varint,9,opt,name=past,proto3" json:"past,omitempty"`         // at a user's request: the run is for a past due time
+	Waiting  *Waiting       `protobuf:"bytes,10,opt,name=waiting,proto3" json:"waiting,omitempty"`   // set by the leader in place of advance
+	Backfill *BackfillRange `protobuf:"bytes,11,opt,name=backfill,proto3" json:"backfill,omitempty"` // at a user's request, in place of a submission
+	// The due time of due_wall, of a past run, or with which a backfill goes on. It is absent if a backfill has no more.
+	Period        *Period `protobuf:"bytes,12,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4368,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4381,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -4311,10 +4461,17 @@ func (x *RunSchedule) GetBackfill() *BackfillRange {
 	return nil
 }
 
+func (x *RunSchedule) GetPeriod() *Period {
+	if x != nil {
+		return x.Period
+	}
+	return nil
+}
+
 // Names the run that has waited longest for its schedule. It is rejected if that is another.
 type Waiting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Wall          int64                  `protobuf:"varint,1,opt,name=wall,proto3" json:"wall,omitempty"` // 0 finishes a backfill
+	Wall          int64                  `protobuf:"varint,1,opt,name=wall,proto3" json:"wall,omitempty"` // for a backfill, Backfill.next from feature level 4; 0 finishes it
 	Backfill      bool                   `protobuf:"varint,2,opt,name=backfill,proto3" json:"backfill,omitempty"`
 	NextWall      int64                  `protobuf:"varint,3,opt,name=next_wall,json=nextWall,proto3" json:"next_wall,omitempty"`                // the due time of the backfill that follows, or 0
 	BackfillIndex uint64                 `protobuf:"varint,4,opt,name=backfill_index,json=backfillIndex,proto3" json:"backfill_index,omitempty"` // Backfill.index
@@ -4325,7 +4482,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4494,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4507,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Waiting) GetWall() int64 {
@@ -4389,17 +4546,21 @@ func (x *Waiting) GetIntervalMs() int64 {
 }
 
 type BackfillRange struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FirstWall     int64                  `protobuf:"varint,1,opt,name=first_wall,json=firstWall,proto3" json:"first_wall,omitempty"`
-	LastWall      int64                  `protobuf:"varint,2,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
-	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	FirstWall int64                  `protobuf:"varint,1,opt,name=first_wall,json=firstWall,proto3" json:"first_wall,omitempty"`
+	LastWall  int64                  `protobuf:"varint,2,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
+	Count     int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// These need feature level 4.
+	First         *Period `protobuf:"bytes,4,opt,name=first,proto3" json:"first,omitempty"`
+	Last          *Period `protobuf:"bytes,5,opt,name=last,proto3" json:"last,omitempty"`
+	Missing       bool    `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"` // run only what has not succeeded; count is then the number of such due times
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackfillRange) Reset() {
 	*x = BackfillRange{}
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4572,7 @@ func (x *BackfillRange) String() string {
 func (*BackfillRange) ProtoMessage() {}
 
 func (x *BackfillRange) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4585,7 @@ func (x *BackfillRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillRange.ProtoReflect.Descriptor instead.
 func (*BackfillRange) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *BackfillRange) GetFirstWall() int64 {
@@ -4448,6 +4609,27 @@ func (x *BackfillRange) GetCount() int64 {
 	return 0
 }
 
+func (x *BackfillRange) GetFirst() *Period {
+	if x != nil {
+		return x.First
+	}
+	return nil
+}
+
+func (x *BackfillRange) GetLast() *Period {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+func (x *BackfillRange) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
 // Changes a schedule's next due time. It is rejected unless that is from_wall.
 type Advance struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -4463,7 +4645,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[54]
+	mi := &file_replog_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4475,7 +4657,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[54]
+	mi := &file_replog_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4488,7 +4670,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -4525,15 +4707,16 @@ type Rerun struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The job's submission with the current defaults.
 	Submission    *JobSpec `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
-	Token         string   `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"` // for an application; chosen by the proposer
-	Only          bool     `protobuf:"varint,4,opt,name=only,proto3" json:"only,omitempty"`  // as in RunSchedule; needs feature level 3
+	Token         string   `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`   // for an application; chosen by the proposer
+	Only          bool     `protobuf:"varint,4,opt,name=only,proto3" json:"only,omitempty"`    // as in RunSchedule; needs feature level 3
+	Period        *Period  `protobuf:"bytes,5,opt,name=period,proto3" json:"period,omitempty"` // the job's due time, if it is the run of a schedule
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[55]
+	mi := &file_replog_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4545,7 +4728,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[55]
+	mi := &file_replog_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4558,7 +4741,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Rerun) GetId() string {
@@ -4589,6 +4772,13 @@ func (x *Rerun) GetOnly() bool {
 	return false
 }
 
+func (x *Rerun) GetPeriod() *Period {
+	if x != nil {
+		return x.Period
+	}
+	return nil
+}
+
 // Removes the events that the leader has delivered, and makes the FSM reevaluate the job's trouble.
 type CheckNamedJob struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -4602,7 +4792,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[56]
+	mi := &file_replog_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4804,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[56]
+	mi := &file_replog_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4817,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4980,7 +5170,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\fignore_saved\x18\r \x01(\bR\vignoreSaved\x12\x14\n" +
 	"\x05evict\x18\x0e \x01(\tR\x05evict\"%\n" +
 	"\vKillDrivers\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xc4\x01\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\x92\x02\n" +
 	"\vSetSchedule\x129\n" +
 	"\n" +
 	"submission\x18\x01 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
@@ -4988,11 +5178,23 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x123\n" +
 	"\aadvance\x18\x04 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\x12\x14\n" +
-	"\x05after\x18\x05 \x01(\tR\x05after\"\x89\x01\n" +
+	"\x05after\x18\x05 \x01(\tR\x05after\x12\x1d\n" +
+	"\n" +
+	"also_after\x18\x06 \x03(\tR\talsoAfter\x12-\n" +
+	"\x05times\x18\a \x01(\v2\x17.hearth.replog.v1.TimesR\x05times\"\xa8\x01\n" +
+	"\x05Times\x12\x14\n" +
+	"\x05daily\x18\x01 \x01(\bR\x05daily\x12\x19\n" +
+	"\bnext_key\x18\x02 \x01(\x03R\anextKey\x126\n" +
+	"\bcovering\x18\x03 \x03(\v2\x1a.hearth.replog.v1.CalendarR\bcovering\x126\n" +
+	"\bcatch_up\x18\x04 \x03(\v2\x1b.hearth.replog.v1.QueuedRunR\acatchUp\"O\n" +
+	"\bCalendar\x12\x12\n" +
+	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
+	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x12\n" +
+	"\x04same\x18\x03 \x01(\bR\x04same\"\x89\x01\n" +
 	"\x0eChangeSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x123\n" +
-	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\xb1\x03\n" +
+	"\aadvance\x18\x03 \x01(\v2\x19.hearth.replog.v1.AdvanceR\aadvance\"\xe3\x03\n" +
 	"\vRunSchedule\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x129\n" +
 	"\n" +
@@ -5007,31 +5209,36 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x04past\x18\t \x01(\bR\x04past\x123\n" +
 	"\awaiting\x18\n" +
 	" \x01(\v2\x19.hearth.replog.v1.WaitingR\awaiting\x12;\n" +
-	"\bbackfill\x18\v \x01(\v2\x1f.hearth.replog.v1.BackfillRangeR\bbackfill\"\x9e\x01\n" +
+	"\bbackfill\x18\v \x01(\v2\x1f.hearth.replog.v1.BackfillRangeR\bbackfill\x120\n" +
+	"\x06period\x18\f \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\"\x9e\x01\n" +
 	"\aWaiting\x12\x12\n" +
 	"\x04wall\x18\x01 \x01(\x03R\x04wall\x12\x1a\n" +
 	"\bbackfill\x18\x02 \x01(\bR\bbackfill\x12\x1b\n" +
 	"\tnext_wall\x18\x03 \x01(\x03R\bnextWall\x12%\n" +
 	"\x0ebackfill_index\x18\x04 \x01(\x04R\rbackfillIndex\x12\x1f\n" +
 	"\vinterval_ms\x18\x05 \x01(\x03R\n" +
-	"intervalMs\"a\n" +
+	"intervalMs\"\xd9\x01\n" +
 	"\rBackfillRange\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
 	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x03R\x05count\"\x9c\x01\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\x12.\n" +
+	"\x05first\x18\x04 \x01(\v2\x18.hearth.replog.v1.PeriodR\x05first\x12,\n" +
+	"\x04last\x18\x05 \x01(\v2\x18.hearth.replog.v1.PeriodR\x04last\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\"\x9c\x01\n" +
 	"\aAdvance\x12\x1b\n" +
 	"\tfrom_wall\x18\x01 \x01(\x03R\bfromWall\x12\"\n" +
 	"\rnext_due_wall\x18\x02 \x01(\x03R\vnextDueWall\x12-\n" +
 	"\x06passed\x18\x03 \x01(\v2\x15.hearth.replog.v1.RunR\x06passed\x12!\n" +
-	"\fchanged_wall\x18\x04 \x01(\x03R\vchangedWall\"|\n" +
+	"\fchanged_wall\x18\x04 \x01(\x03R\vchangedWall\"\xae\x01\n" +
 	"\x05Rerun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
 	"submission\x18\x02 \x01(\v2\x19.hearth.replog.v1.JobSpecR\n" +
 	"submission\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12\x12\n" +
-	"\x04only\x18\x04 \x01(\bR\x04only\"s\n" +
+	"\x04only\x18\x04 \x01(\bR\x04only\x120\n" +
+	"\x06period\x18\x05 \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\"s\n" +
 	"\rCheckNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x1c\n" +
 	"\tdelivered\x18\x02 \x03(\x04R\tdelivered\x12\x18\n" +
@@ -5049,7 +5256,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),               // 0: hearth.replog.v1.Batch
 	(*Command)(nil),             // 1: hearth.replog.v1.Command
@@ -5101,28 +5308,32 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*StartUserServer)(nil),     // 47: hearth.replog.v1.StartUserServer
 	(*KillDrivers)(nil),         // 48: hearth.replog.v1.KillDrivers
 	(*SetSchedule)(nil),         // 49: hearth.replog.v1.SetSchedule
-	(*ChangeSchedule)(nil),      // 50: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),         // 51: hearth.replog.v1.RunSchedule
-	(*Waiting)(nil),             // 52: hearth.replog.v1.Waiting
-	(*BackfillRange)(nil),       // 53: hearth.replog.v1.BackfillRange
-	(*Advance)(nil),             // 54: hearth.replog.v1.Advance
-	(*Rerun)(nil),               // 55: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),       // 56: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),     // 57: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),            // 58: hearth.replog.v1.Settings
-	(*Master)(nil),              // 59: hearth.replog.v1.Master
-	(*Offer)(nil),               // 60: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),     // 61: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),             // 62: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),        // 63: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),           // 64: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),        // 65: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),     // 66: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil),   // 67: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),                // 68: hearth.replog.v1.Hold
-	(*Label)(nil),               // 69: hearth.replog.v1.Label
-	(*JobKey)(nil),              // 70: hearth.replog.v1.JobKey
-	(*Run)(nil),                 // 71: hearth.replog.v1.Run
+	(*Times)(nil),               // 50: hearth.replog.v1.Times
+	(*Calendar)(nil),            // 51: hearth.replog.v1.Calendar
+	(*ChangeSchedule)(nil),      // 52: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),         // 53: hearth.replog.v1.RunSchedule
+	(*Waiting)(nil),             // 54: hearth.replog.v1.Waiting
+	(*BackfillRange)(nil),       // 55: hearth.replog.v1.BackfillRange
+	(*Advance)(nil),             // 56: hearth.replog.v1.Advance
+	(*Rerun)(nil),               // 57: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),       // 58: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),     // 59: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),            // 60: hearth.replog.v1.Settings
+	(*Master)(nil),              // 61: hearth.replog.v1.Master
+	(*Offer)(nil),               // 62: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),     // 63: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),             // 64: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),        // 65: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),           // 66: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),        // 67: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),     // 68: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),   // 69: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),                // 70: hearth.replog.v1.Hold
+	(*Label)(nil),               // 71: hearth.replog.v1.Label
+	(*QueuedRun)(nil),           // 72: hearth.replog.v1.QueuedRun
+	(*JobKey)(nil),              // 73: hearth.replog.v1.JobKey
+	(*Period)(nil),              // 74: hearth.replog.v1.Period
+	(*Run)(nil),                 // 75: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -5162,54 +5373,61 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	23, // 34: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
 	24, // 35: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
 	49, // 36: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	50, // 37: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	51, // 38: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	55, // 39: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	56, // 40: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	52, // 37: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	53, // 38: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	57, // 39: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	58, // 40: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
 	21, // 41: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
-	57, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	58, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	59, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	60, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
 	5,  // 44: hearth.replog.v1.Checkpoint.signatures:type_name -> hearth.replog.v1.CheckpointSignature
-	59, // 45: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	61, // 45: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
 	9,  // 46: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	60, // 47: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	62, // 47: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
 	39, // 48: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	61, // 49: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	63, // 49: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
 	17, // 50: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	62, // 51: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	63, // 52: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	64, // 53: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	65, // 54: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	66, // 55: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	64, // 51: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	65, // 52: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	66, // 53: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	67, // 54: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	68, // 55: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
 	32, // 56: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
 	34, // 57: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	67, // 58: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	69, // 58: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	36, // 59: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	68, // 60: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	70, // 60: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
 	37, // 61: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
 	17, // 62: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
 	39, // 63: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
 	43, // 64: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
 	46, // 65: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	62, // 66: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	69, // 67: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	62, // 68: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	54, // 69: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	70, // 70: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	54, // 71: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	70, // 72: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	62, // 73: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	54, // 74: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	52, // 75: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
-	53, // 76: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
-	71, // 77: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	62, // 78: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	70, // 79: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	64, // 66: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	71, // 67: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	64, // 68: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	56, // 69: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	50, // 70: hearth.replog.v1.SetSchedule.times:type_name -> hearth.replog.v1.Times
+	51, // 71: hearth.replog.v1.Times.covering:type_name -> hearth.replog.v1.Calendar
+	72, // 72: hearth.replog.v1.Times.catch_up:type_name -> hearth.replog.v1.QueuedRun
+	73, // 73: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	56, // 74: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	73, // 75: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	64, // 76: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	56, // 77: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	54, // 78: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
+	55, // 79: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
+	74, // 80: hearth.replog.v1.RunSchedule.period:type_name -> hearth.replog.v1.Period
+	74, // 81: hearth.replog.v1.BackfillRange.first:type_name -> hearth.replog.v1.Period
+	74, // 82: hearth.replog.v1.BackfillRange.last:type_name -> hearth.replog.v1.Period
+	75, // 83: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	64, // 84: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	74, // 85: hearth.replog.v1.Rerun.period:type_name -> hearth.replog.v1.Period
+	73, // 86: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	87, // [87:87] is the sub-list for method output_type
+	87, // [87:87] is the sub-list for method input_type
+	87, // [87:87] is the sub-list for extension type_name
+	87, // [87:87] is the sub-list for extension extendee
+	0,  // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -5267,7 +5485,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -6091,10 +6091,14 @@ type Schedule struct {
 	LastDueWall   int64                  `protobuf:"varint,9,opt,name=last_due_wall,json=lastDueWall,proto3" json:"last_due_wall,omitempty"`
 	RestoredWall  int64                  `protobuf:"varint,10,opt,name=restored_wall,json=restoredWall,proto3" json:"restored_wall,omitempty"`
 	// These need feature level 3.
-	After         string       `protobuf:"bytes,11,opt,name=after,proto3" json:"after,omitempty"`
-	Successors    []string     `protobuf:"bytes,12,rep,name=successors,proto3" json:"successors,omitempty"`
-	Queued        []*QueuedRun `protobuf:"bytes,13,rep,name=queued,proto3" json:"queued,omitempty"`
-	Backfill      *Backfill    `protobuf:"bytes,14,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	After      string       `protobuf:"bytes,11,opt,name=after,proto3" json:"after,omitempty"`
+	Successors []string     `protobuf:"bytes,12,rep,name=successors,proto3" json:"successors,omitempty"`
+	Queued     []*QueuedRun `protobuf:"bytes,13,rep,name=queued,proto3" json:"queued,omitempty"`
+	Backfill   *Backfill    `protobuf:"bytes,14,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	// These need feature level 4.
+	AlsoAfter     []string    `protobuf:"bytes,15,rep,name=also_after,json=alsoAfter,proto3" json:"also_after,omitempty"`
+	Record        *DueRecord  `protobuf:"bytes,16,opt,name=record,proto3" json:"record,omitempty"`
+	Stopped       []*Backfill `protobuf:"bytes,17,rep,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6227,18 +6231,232 @@ func (x *Schedule) GetBackfill() *Backfill {
 	return nil
 }
 
-type QueuedRun struct {
+func (x *Schedule) GetAlsoAfter() []string {
+	if x != nil {
+		return x.AlsoAfter
+	}
+	return nil
+}
+
+func (x *Schedule) GetRecord() *DueRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *Schedule) GetStopped() []*Backfill {
+	if x != nil {
+		return x.Stopped
+	}
+	return nil
+}
+
+type DueRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Wall          int64                  `protobuf:"varint,1,opt,name=wall,proto3" json:"wall,omitempty"`
-	TimeZone      string                 `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	Scheduled     bool                   `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Daily         bool                   `protobuf:"varint,1,opt,name=daily,proto3" json:"daily,omitempty"`
+	Ranges        []*Outcome             `protobuf:"bytes,2,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DueRecord) Reset() {
+	*x = DueRecord{}
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DueRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DueRecord) ProtoMessage() {}
+
+func (x *DueRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DueRecord.ProtoReflect.Descriptor instead.
+func (*DueRecord) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *DueRecord) GetDaily() bool {
+	if x != nil {
+		return x.Daily
+	}
+	return false
+}
+
+func (x *DueRecord) GetRanges() []*Outcome {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+type Outcome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Period        *Period                `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	StoppedBy     string                 `protobuf:"bytes,4,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	Job           string                 `protobuf:"bytes,5,opt,name=job,proto3" json:"job,omitempty"`
+	Owed          bool                   `protobuf:"varint,6,opt,name=owed,proto3" json:"owed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outcome) Reset() {
+	*x = Outcome{}
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outcome) ProtoMessage() {}
+
+func (x *Outcome) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
+func (*Outcome) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *Outcome) GetPeriod() *Period {
+	if x != nil {
+		return x.Period
+	}
+	return nil
+}
+
+func (x *Outcome) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Outcome) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Outcome) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *Outcome) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *Outcome) GetOwed() bool {
+	if x != nil {
+		return x.Owed
+	}
+	return false
+}
+
+// The due times from key up to, but not including, end. Both are a model.DueKey. It needs feature level 4.
+type Period struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           int64                  `protobuf:"varint,1,opt,name=key,proto3" json:"key,omitempty"`
+	End           int64                  `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Period) Reset() {
+	*x = Period{}
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Period) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Period) ProtoMessage() {}
+
+func (x *Period) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Period.ProtoReflect.Descriptor instead.
+func (*Period) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *Period) GetKey() int64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
+func (x *Period) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+type QueuedRun struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Wall      int64                  `protobuf:"varint,1,opt,name=wall,proto3" json:"wall,omitempty"`
+	TimeZone  string                 `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Scheduled bool                   `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	// These need feature level 4.
+	Period        *Period `protobuf:"bytes,4,opt,name=period,proto3" json:"period,omitempty"`
+	BackfillIndex uint64  `protobuf:"varint,5,opt,name=backfill_index,json=backfillIndex,proto3" json:"backfill_index,omitempty"`
+	Only          bool    `protobuf:"varint,6,opt,name=only,proto3" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueuedRun) Reset() {
 	*x = QueuedRun{}
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6250,7 +6468,7 @@ func (x *QueuedRun) String() string {
 func (*QueuedRun) ProtoMessage() {}
 
 func (x *QueuedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[54]
+	mi := &file_replog_v1_entities_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6263,7 +6481,7 @@ func (x *QueuedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedRun.ProtoReflect.Descriptor instead.
 func (*QueuedRun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *QueuedRun) GetWall() int64 {
@@ -6287,25 +6505,53 @@ func (x *QueuedRun) GetScheduled() bool {
 	return false
 }
 
+func (x *QueuedRun) GetPeriod() *Period {
+	if x != nil {
+		return x.Period
+	}
+	return nil
+}
+
+func (x *QueuedRun) GetBackfillIndex() uint64 {
+	if x != nil {
+		return x.BackfillIndex
+	}
+	return 0
+}
+
+func (x *QueuedRun) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
 type Backfill struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	CurrentWall   int64                  `protobuf:"varint,3,opt,name=current_wall,json=currentWall,proto3" json:"current_wall,omitempty"`
-	NextWall      int64                  `protobuf:"varint,4,opt,name=next_wall,json=nextWall,proto3" json:"next_wall,omitempty"`
-	LastWall      int64                  `protobuf:"varint,5,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
-	Count         int64                  `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
-	Started       int64                  `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
-	Only          bool                   `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`
-	StoppedBy     string                 `protobuf:"bytes,9,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
-	StoppedByRun  string                 `protobuf:"bytes,10,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Index        uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	State        string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	CurrentWall  int64                  `protobuf:"varint,3,opt,name=current_wall,json=currentWall,proto3" json:"current_wall,omitempty"`
+	NextWall     int64                  `protobuf:"varint,4,opt,name=next_wall,json=nextWall,proto3" json:"next_wall,omitempty"`
+	LastWall     int64                  `protobuf:"varint,5,opt,name=last_wall,json=lastWall,proto3" json:"last_wall,omitempty"`
+	Count        int64                  `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	Started      int64                  `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
+	Only         bool                   `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`
+	StoppedBy    string                 `protobuf:"bytes,9,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedByRun string                 `protobuf:"bytes,10,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	// From feature level 4, these take the place of the three times.
+	Current       int64 `protobuf:"varint,11,opt,name=current,proto3" json:"current,omitempty"`
+	Next          int64 `protobuf:"varint,12,opt,name=next,proto3" json:"next,omitempty"`
+	Last          int64 `protobuf:"varint,13,opt,name=last,proto3" json:"last,omitempty"`
+	End           int64 `protobuf:"varint,14,opt,name=end,proto3" json:"end,omitempty"`
+	Missing       bool  `protobuf:"varint,15,opt,name=missing,proto3" json:"missing,omitempty"`
+	First         int64 `protobuf:"varint,16,opt,name=first,proto3" json:"first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6317,7 +6563,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[55]
+	mi := &file_replog_v1_entities_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6576,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Backfill) GetIndex() uint64 {
@@ -6403,6 +6649,48 @@ func (x *Backfill) GetStoppedByRun() string {
 	return ""
 }
 
+func (x *Backfill) GetCurrent() int64 {
+	if x != nil {
+		return x.Current
+	}
+	return 0
+}
+
+func (x *Backfill) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *Backfill) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Backfill) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *Backfill) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *Backfill) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
 type Span struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FirstWall     int64                  `protobuf:"varint,1,opt,name=first_wall,json=firstWall,proto3" json:"first_wall,omitempty"`
@@ -6413,7 +6701,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6425,7 +6713,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[56]
+	mi := &file_replog_v1_entities_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6438,7 +6726,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{56}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Span) GetFirstWall() int64 {
@@ -6470,17 +6758,18 @@ type Run struct {
 	ScheduledTime string                 `protobuf:"bytes,11,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	Extra         bool                   `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
 	// These need feature level 3.
-	Late          bool   `protobuf:"varint,13,opt,name=late,proto3" json:"late,omitempty"`
-	Only          bool   `protobuf:"varint,14,opt,name=only,proto3" json:"only,omitempty"`
-	StoppedBy     string `protobuf:"bytes,15,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
-	StoppedByRun  string `protobuf:"bytes,16,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	Late          bool    `protobuf:"varint,13,opt,name=late,proto3" json:"late,omitempty"`
+	Only          bool    `protobuf:"varint,14,opt,name=only,proto3" json:"only,omitempty"`
+	StoppedBy     string  `protobuf:"bytes,15,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedByRun  string  `protobuf:"bytes,16,opt,name=stopped_by_run,json=stoppedByRun,proto3" json:"stopped_by_run,omitempty"`
+	Period        *Period `protobuf:"bytes,17,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_replog_v1_entities_proto_msgTypes[57]
+	mi := &file_replog_v1_entities_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6492,7 +6781,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[57]
+	mi := &file_replog_v1_entities_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6505,7 +6794,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{57}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Run) GetId() string {
@@ -6620,6 +6909,13 @@ func (x *Run) GetStoppedByRun() string {
 	return ""
 }
 
+func (x *Run) GetPeriod() *Period {
+	if x != nil {
+		return x.Period
+	}
+	return nil
+}
+
 type JobEvent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -6630,13 +6926,14 @@ type JobEvent struct {
 	Wall          int64                  `protobuf:"varint,6,opt,name=wall,proto3" json:"wall,omitempty"`
 	Dropped       int64                  `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	ScheduledTime string                 `protobuf:"bytes,8,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
+	Due           int64                  `protobuf:"varint,9,opt,name=due,proto3" json:"due,omitempty"` // needs feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_replog_v1_entities_proto_msgTypes[58]
+	mi := &file_replog_v1_entities_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6648,7 +6945,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[58]
+	mi := &file_replog_v1_entities_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6661,7 +6958,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{58}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *JobEvent) GetNumber() uint64 {
@@ -6718,6 +7015,13 @@ func (x *JobEvent) GetScheduledTime() string {
 		return x.ScheduledTime
 	}
 	return ""
+}
+
+func (x *JobEvent) GetDue() int64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
 }
 
 var File_replog_v1_entities_proto protoreflect.FileDescriptor
@@ -7373,7 +7677,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +
-	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xe1\x03\n" +
+	"\x04tick\x18\x03 \x01(\x03R\x04tick\"\xeb\x04\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x16\n" +
@@ -7393,11 +7697,32 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"successors\x18\f \x03(\tR\n" +
 	"successors\x123\n" +
 	"\x06queued\x18\r \x03(\v2\x1b.hearth.replog.v1.QueuedRunR\x06queued\x126\n" +
-	"\bbackfill\x18\x0e \x01(\v2\x1a.hearth.replog.v1.BackfillR\bbackfill\"Z\n" +
+	"\bbackfill\x18\x0e \x01(\v2\x1a.hearth.replog.v1.BackfillR\bbackfill\x12\x1d\n" +
+	"\n" +
+	"also_after\x18\x0f \x03(\tR\talsoAfter\x123\n" +
+	"\x06record\x18\x10 \x01(\v2\x1b.hearth.replog.v1.DueRecordR\x06record\x124\n" +
+	"\astopped\x18\x11 \x03(\v2\x1a.hearth.replog.v1.BackfillR\astopped\"T\n" +
+	"\tDueRecord\x12\x14\n" +
+	"\x05daily\x18\x01 \x01(\bR\x05daily\x121\n" +
+	"\x06ranges\x18\x02 \x03(\v2\x19.hearth.replog.v1.OutcomeR\x06ranges\"\xac\x01\n" +
+	"\aOutcome\x120\n" +
+	"\x06period\x18\x01 \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\x04 \x01(\tR\tstoppedBy\x12\x10\n" +
+	"\x03job\x18\x05 \x01(\tR\x03job\x12\x12\n" +
+	"\x04owed\x18\x06 \x01(\bR\x04owed\",\n" +
+	"\x06Period\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x03R\x03end\"\xc7\x01\n" +
 	"\tQueuedRun\x12\x12\n" +
 	"\x04wall\x18\x01 \x01(\x03R\x04wall\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12\x1c\n" +
-	"\tscheduled\x18\x03 \x01(\bR\tscheduled\"\x9c\x02\n" +
+	"\tscheduled\x18\x03 \x01(\bR\tscheduled\x120\n" +
+	"\x06period\x18\x04 \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\x12%\n" +
+	"\x0ebackfill_index\x18\x05 \x01(\x04R\rbackfillIndex\x12\x12\n" +
+	"\x04only\x18\x06 \x01(\bR\x04only\"\xa0\x03\n" +
 	"\bBackfill\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12!\n" +
@@ -7410,11 +7735,17 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"stopped_by\x18\t \x01(\tR\tstoppedBy\x12$\n" +
 	"\x0estopped_by_run\x18\n" +
-	" \x01(\tR\fstoppedByRun\"B\n" +
+	" \x01(\tR\fstoppedByRun\x12\x18\n" +
+	"\acurrent\x18\v \x01(\x03R\acurrent\x12\x12\n" +
+	"\x04next\x18\f \x01(\x03R\x04next\x12\x12\n" +
+	"\x04last\x18\r \x01(\x03R\x04last\x12\x10\n" +
+	"\x03end\x18\x0e \x01(\x03R\x03end\x12\x18\n" +
+	"\amissing\x18\x0f \x01(\bR\amissing\x12\x14\n" +
+	"\x05first\x18\x10 \x01(\x03R\x05first\"B\n" +
 	"\x04Span\x12\x1d\n" +
 	"\n" +
 	"first_wall\x18\x01 \x01(\x03R\tfirstWall\x12\x1b\n" +
-	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xc9\x03\n" +
+	"\tlast_wall\x18\x02 \x01(\x03R\blastWall\"\xfb\x03\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -7434,7 +7765,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04only\x18\x0e \x01(\bR\x04only\x12\x1d\n" +
 	"\n" +
 	"stopped_by\x18\x0f \x01(\tR\tstoppedBy\x12$\n" +
-	"\x0estopped_by_run\x18\x10 \x01(\tR\fstoppedByRun\"\xcf\x01\n" +
+	"\x0estopped_by_run\x18\x10 \x01(\tR\fstoppedByRun\x120\n" +
+	"\x06period\x18\x11 \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\"\xe1\x01\n" +
 	"\bJobEvent\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -7443,7 +7775,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04wall\x18\x06 \x01(\x03R\x04wall\x12\x18\n" +
 	"\adropped\x18\a \x01(\x03R\adropped\x12%\n" +
-	"\x0escheduled_time\x18\b \x01(\tR\rscheduledTimeB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\x0escheduled_time\x18\b \x01(\tR\rscheduledTime\x12\x10\n" +
+	"\x03due\x18\t \x01(\x03R\x03dueB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_entities_proto_rawDescOnce sync.Once
@@ -7457,7 +7790,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -7513,11 +7846,14 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*NamedJob)(nil),          // 51: hearth.replog.v1.NamedJob
 	(*Notice)(nil),            // 52: hearth.replog.v1.Notice
 	(*Schedule)(nil),          // 53: hearth.replog.v1.Schedule
-	(*QueuedRun)(nil),         // 54: hearth.replog.v1.QueuedRun
-	(*Backfill)(nil),          // 55: hearth.replog.v1.Backfill
-	(*Span)(nil),              // 56: hearth.replog.v1.Span
-	(*Run)(nil),               // 57: hearth.replog.v1.Run
-	(*JobEvent)(nil),          // 58: hearth.replog.v1.JobEvent
+	(*DueRecord)(nil),         // 54: hearth.replog.v1.DueRecord
+	(*Outcome)(nil),           // 55: hearth.replog.v1.Outcome
+	(*Period)(nil),            // 56: hearth.replog.v1.Period
+	(*QueuedRun)(nil),         // 57: hearth.replog.v1.QueuedRun
+	(*Backfill)(nil),          // 58: hearth.replog.v1.Backfill
+	(*Span)(nil),              // 59: hearth.replog.v1.Span
+	(*Run)(nil),               // 60: hearth.replog.v1.Run
+	(*JobEvent)(nil),          // 61: hearth.replog.v1.JobEvent
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	3,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -7589,18 +7925,24 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	8,  // 66: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
 	50, // 67: hearth.replog.v1.NamedJob.key:type_name -> hearth.replog.v1.JobKey
 	53, // 68: hearth.replog.v1.NamedJob.schedule:type_name -> hearth.replog.v1.Schedule
-	57, // 69: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
-	58, // 70: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
+	60, // 69: hearth.replog.v1.NamedJob.runs:type_name -> hearth.replog.v1.Run
+	61, // 70: hearth.replog.v1.NamedJob.events:type_name -> hearth.replog.v1.JobEvent
 	52, // 71: hearth.replog.v1.NamedJob.notices:type_name -> hearth.replog.v1.Notice
-	56, // 72: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
-	54, // 73: hearth.replog.v1.Schedule.queued:type_name -> hearth.replog.v1.QueuedRun
-	55, // 74: hearth.replog.v1.Schedule.backfill:type_name -> hearth.replog.v1.Backfill
-	56, // 75: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	59, // 72: hearth.replog.v1.NamedJob.due_spans:type_name -> hearth.replog.v1.Span
+	57, // 73: hearth.replog.v1.Schedule.queued:type_name -> hearth.replog.v1.QueuedRun
+	58, // 74: hearth.replog.v1.Schedule.backfill:type_name -> hearth.replog.v1.Backfill
+	54, // 75: hearth.replog.v1.Schedule.record:type_name -> hearth.replog.v1.DueRecord
+	58, // 76: hearth.replog.v1.Schedule.stopped:type_name -> hearth.replog.v1.Backfill
+	55, // 77: hearth.replog.v1.DueRecord.ranges:type_name -> hearth.replog.v1.Outcome
+	56, // 78: hearth.replog.v1.Outcome.period:type_name -> hearth.replog.v1.Period
+	56, // 79: hearth.replog.v1.QueuedRun.period:type_name -> hearth.replog.v1.Period
+	59, // 80: hearth.replog.v1.Run.due:type_name -> hearth.replog.v1.Span
+	56, // 81: hearth.replog.v1.Run.period:type_name -> hearth.replog.v1.Period
+	82, // [82:82] is the sub-list for method output_type
+	82, // [82:82] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -7630,7 +7972,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

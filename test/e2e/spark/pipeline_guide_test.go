@@ -57,9 +57,9 @@ func TestSparkTools_PipelineGuide(t *testing.T) {
 		wantShown("## 3. Fill in past days", "check failed: only 5 customers", "to continue, use", "exit code 1\n")
 		channel.await(t, "^failed .*only 5 customers")
 		wantShown("## 4. See what happened", `only\s+5\s+customers`)
-		wantMatches(t, follow("## 5. Repair it"), "has finished 1 due time")
+		wantShown("## 5. Repair it", "has finished 2 due times")
 		channel.await(t, "^recovered")
-		wantMatches(t, run("grid", "hearth schedule show check"), `(\w{3} Dec 2[12] \d\d:00 +FINISHED +FINISHED +FINISHED\n){2}`)
+		wantMatches(t, run("grid", "hearth schedule show check"), `(2026-12-2[12] +SUCCEEDED +SUCCEEDED +SUCCEEDED\n){2}`)
 		wantMatches(t, follow("## Let a colleague repair it"), "added run to the access of group oncall")
 	})
 }

@@ -46,6 +46,14 @@ func terminalColumns(w io.Writer) int {
 	return columns
 }
 
+// Columns returns the width of the terminal behind a writer from Output.Print, or Width if there is none.
+func Columns(w io.Writer) int {
+	if sized, _ := w.(sizedWriter); sized.columns > 0 {
+		return sized.columns
+	}
+	return Width
+}
+
 // IsWide reports whether w comes from Output.Print with -o wide.
 func IsWide(w io.Writer) bool {
 	_, ok := w.(wideWriter)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -189,6 +190,7 @@ func (k *killer) killWorkOf(ctx context.Context, s cmdutil.Streams, user string,
 // mayHaveEnded is set. With --wait, the text is the one to print after the wait.
 func (k *killer) killTargets(targets []*killTarget, mayHaveEnded bool) (string, error) {
 	var killed, stopping, ended, notes []string
+	queued := k.nameQueued(targets) // before the kill, which lets the first of them start
 	sendErr := k.send(targets)
 	errs := []error{sendErr}
 	for _, v := range targets {
@@ -239,7 +241,31 @@ func (k *killer) killTargets(targets []*killTarget, mayHaveEnded bool) (string, 
 	if len(stopping) > 0 {
 		parts = append(parts, "stopping "+model.JoinFirst(stopping, maxNamedKills)+hintWait)
 	}
-	return strings.Join(append(parts, notes...), "; "), nil
+	return strings.Join(slices.Concat(parts, notes, queued), "; "), nil
+}
+
+// nameQueued names the due times that wait behind the targets, and that their schedules will now start.
+func (k *killer) nameQueued(targets []*killTarget) (notes []string) {
+	names := map[string][]string{} // by user
+	for _, v := range targets {
+		if v.job != nil && v.job.Scheduled {
+			names[v.job.User] = append(names[v.job.User], v.job.Name)
+		}
+	}
+	for _, user := range slices.Sorted(maps.Keys(names)) {
+		var list api.SchedulesView
+		_ = k.request(func(ctx context.Context) (err error) { // the kill matters more than the note
+			list, err = k.c.Schedules(ctx, api.SchedulesRequest{User: user})
+			return err
+		})
+		for _, s := range list.Schedules {
+			if len(s.Queued) > 0 && !s.Paused && slices.Contains(names[user], s.Name) {
+				notes = append(notes, fmt.Sprintf("%s now starts %s: %s", safetext.Line(s.Name),
+					model.Plural(len(s.Queued), "queued due time"), model.JoinFirst(s.Queued, cmdutil.MaxNamedSteps)))
+			}
+		}
+	}
+	return notes
 }
 
 // await calls wait with a context of its own, which has no deadline unless --timeout was passed.

@@ -28,7 +28,7 @@ plainly if the job can never start. Use it when Spark logs "Initial job has not
 accepted any resources". For a Spark job in cluster mode that has ended, it also
 names what made it slow, such as skew or many small files.
 
-` + jobwatch.ArgumentHelp + ` For the name of a schedule, it also explains the next run.
+` + jobwatch.ArgumentHelp + ` For a schedule, it explains the latest due time and the next run.
 
 For scripts, -o json gives each reason a code and its numbers as separate fields.
 docs/reference/scheduling.md and docs/users/troubleshooting.md list the codes.`,
@@ -55,7 +55,7 @@ docs/reference/scheduling.md and docs/users/troubleshooting.md list the codes.`,
 	return cmdutil.ShowCommand(s, cmd, call)
 }
 
-// explain resolves the argument of `hearth why`. For the name of a schedule, it also explains the next run.
+// explain resolves the argument of `hearth why`. The name of a schedule selects its latest due time.
 func explain(ctx context.Context, c *cmdutil.Session, text, user string) (api.Why, error) {
 	if user != "" {
 		return explainSchedule(ctx, c, api.ScheduleRef{User: user, Name: text})
@@ -73,13 +73,13 @@ func explain(ctx context.Context, c *cmdutil.Session, text, user string) (api.Wh
 	if err != nil {
 		return api.Why{}, err
 	}
-	v, err := c.Why(ctx, string(job.ID))
-	if err == nil && job.Scheduled && job.Name == text {
+	if job.Scheduled && job.Name == text {
 		// Without a leader, the job's reasons still say so.
-		schedule, _ := explainSchedule(ctx, c, api.ScheduleRef{User: job.User, Name: text})
-		v.Reasons = append(v.Reasons, schedule.Reasons...)
+		if schedule, err := explainSchedule(ctx, c, api.ScheduleRef{User: job.User, Name: text}); err == nil {
+			return schedule, nil
+		}
 	}
-	return v, err
+	return c.Why(ctx, string(job.ID))
 }
 
 // whyPartFailed is the code of the reason that explainFailedPart returns.
@@ -155,6 +155,9 @@ func printWhy(w io.Writer, v api.Why) error {
 
 // stateSentence names the job and its state, with the number of executors and the time spent waiting.
 func stateSentence(v api.Why) string {
+	if v.ID == "" && v.Text != "" {
+		return fmt.Sprintf("Schedule %s has the status %s.", v.Name, v.Text)
+	}
 	if v.ID == "" {
 		return fmt.Sprintf("Schedule %s has no run on record.", v.Name)
 	}

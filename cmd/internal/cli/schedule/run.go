@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,8 @@ func newScheduleRun(s cmdutil.Streams) *cobra.Command {
 		Short: "Run a schedule's current code now, or for past due times",
 		Long: `Start a schedule's job, even if the schedule is paused, and print the job's ID. The
 job runs as the schedule's owner, for the present time or for the due time of --for.
-If it succeeds, the schedules that run after it follow for the same time.
+If it succeeds, the schedules that run after it follow for the same time. A later step
+of a pipeline needs --for, so that it finds its input, or --only.
 
 The command fails if a run is active. A due time that passes during a run for the
 present time is skipped. By default, run returns once the job is placed. With --wait
@@ -40,9 +42,15 @@ or --follow it behaves like "hearth wait", and has its exit codes.
 for each due time of the range, one at a time and oldest first, and stop at the first
 failure. A regular run that becomes due goes next. The command waits for the backfill
 unless you pass --detach, and exits with 1 if it stops. Ctrl-C leaves the backfill
-running; to stop it, pause and resume the schedule. Times are in the schedule's zone.`,
+running; to stop it, use "hearth schedule stop-backfill". Times are in the schedule's zone.
+
+With --missing, a backfill runs only what has not succeeded, in the schedule, its
+predecessors and its successors, and what a stopped backfill has left. It is safe to
+repeat. It names the due times whose outcome is unknown, does not run them, and then
+exits with 1. --dry-run lists what would run.`,
 		Example: "  hearth schedule run nightly --follow\n  hearth schedule run nightly --for yesterday --wait\n" +
-			"  hearth schedule run nightly --from 2026-12-21 --to 2026-12-27",
+			"  hearth schedule run nightly --from 2026-12-21 --to 2026-12-27\n" +
+			"  hearth schedule run nightly --from 2026-12-01 --to yesterday --missing --dry-run",
 	}
 	ref := bindSchedule(cmd, s)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -50,7 +58,7 @@ running; to stop it, pause and resume the schedule. Times are in the schedule's 
 		if err := req.Validate(); err != nil {
 			return cmdutil.Usagef("%v", err)
 		}
-		if req.From != "" {
+		if req.IsBackfill() || req.DryRun {
 			return backfill(cmd, s, &f, req)
 		}
 		return f.StartStored(cmd, s, func(ctx context.Context, c *cmdutil.Session) (api.RunResponse, error) {
@@ -69,17 +77,20 @@ running; to stop it, pause and resume the schedule. Times are in the schedule's 
 	fs.Func("from", "first date or `time` of a backfill", submit.NonEmpty(&req.From))
 	fs.Func("to", "last date or `time` of a backfill", submit.NonEmpty(&req.To))
 	fs.BoolVar(&req.Only, "only", false, submit.OnlyUsage)
-	cmdutil.GroupFlags(cmd, "Run flags", "for", "from", "to", "only", "user")
+	fs.BoolVar(&req.Missing, "missing", false, "run only what has not succeeded, also in the earlier and later steps")
+	fs.BoolVar(&req.DryRun, "dry-run", false, "list what would run, and start nothing")
+	cmdutil.GroupFlags(cmd, "Run flags", "for", "from", "to", "missing", "only", "dry-run", "user")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "verbose", "output")
 	return cmd
 }
 
-// backfill starts a backfill, and waits for it unless the flags say otherwise.
+// backfill starts a backfill, and waits for it unless the flags say otherwise. It also serves any dry run.
 func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req api.RunScheduleRequest) error {
-	if f.Follow || f.KillOnInterrupt {
+	needsJob := f.Follow || f.KillOnInterrupt
+	if needsJob && !req.DryRun {
 		return cmdutil.Usagef("a backfill has many jobs, so it takes no --follow or --kill-on-interrupt; " +
-			"read a run's output with `hearth logs`, and stop the backfill with `hearth schedule pause`")
+			"read a run's output with `hearth logs`, and stop the backfill with `hearth schedule stop-backfill`")
 	}
 	c, err := f.Cluster.Connect(cmd, s)
 	if err != nil {
@@ -95,9 +106,16 @@ func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req ap
 		return err
 	}
 	out := safetext.NewWriter(s.Err)
+	plan := cmp.Or(resp.Plan, &api.RunPlan{}) // an older master sends none
+	if req.DryRun {
+		if err := f.Out.Print(s.Out, plan, func(w io.Writer) error { return planTable(w, plan) }); err != nil {
+			return err
+		}
+		return reportLeftOut(out, plan, req)
+	}
 	v, err := readBackfill(ctx, c, req.Schedule, resp.Index)
 	if err == nil {
-		printBackfillStart(out, v)
+		printBackfillStart(out, v.Backfill, plan)
 	}
 	if err == nil && !f.Detach {
 		v, err = awaitBackfill(ctx, c, out, v, req.Schedule)
@@ -108,10 +126,11 @@ func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req ap
 	if err := f.Out.Print(s.Out, v, func(io.Writer) error { return nil }); err != nil {
 		return err
 	}
+	leftOut := reportLeftOut(out, plan, req)
 	if f.Detach {
-		return nil
+		return leftOut
 	}
-	return backfillExit(ctx, c, out, v)
+	return cmp.Or(backfillExit(ctx, c, out, v), leftOut)
 }
 
 // readBackfill returns a schedule whose backfill is the one with a log index.
@@ -126,16 +145,6 @@ func readBackfill(
 	return v, err
 }
 
-func printBackfillStart(w io.Writer, v api.ScheduleView) {
-	b, steps := v.Backfill, v.Name
-	runs := b.Count
-	if later := v.Chain.Later(v.Name); len(later) > 0 && !b.Only {
-		steps, runs = v.Name+", "+cmdutil.LaterStepNames(v), b.Count*(1+len(later))
-	}
-	_, _ = fmt.Fprintf(w, "hearth: starting %s, one due time after another: %s for %s, up to %s\n",
-		model.Plural(runs, "run"), steps, model.Plural(b.Count, "due time"), cmdutil.FormatDue(b.LastAt))
-}
-
 // awaitBackfill reports each due time that it sees start, and returns the schedule once the backfill has ended.
 func awaitBackfill(
 	ctx context.Context, c *cmdutil.Session, w io.Writer, v api.ScheduleView, ref api.ScheduleRef,
@@ -144,7 +153,8 @@ func awaitBackfill(
 		b := v.Backfill
 		if b.Started > reported {
 			reported = b.Started
-			_, _ = fmt.Fprintf(w, "hearth: %d of %d: %s\n", b.Started, b.Count, cmdutil.FormatDue(b.CurrentAt))
+			_, _ = fmt.Fprintf(w, "hearth: %d of %d: %s\n",
+				b.Started, b.Count, cmdutil.FormatLabel(cmp.Or(b.Current, b.CurrentAt)))
 		}
 		if b.State != model.RunActive {
 			return v, nil
@@ -169,23 +179,23 @@ func backfillAborted(err error, name string) error {
 		code, err = cmdutil.ExitKilled, errors.New("interrupted")
 	}
 	err = fmt.Errorf("%w: the backfill may continue; see `hearth schedule show %s`, "+
-		"or stop it with `hearth schedule pause %[2]s`", err, safetext.ShellWord(name, "NAME"))
+		"or stop it with `hearth schedule stop-backfill %[2]s`", err, safetext.ShellWord(name, "NAME"))
 	return &cmdutil.ExitError{Code: code, Err: err}
 }
 
 // backfillExit reports the end of a backfill, and returns the command's exit code as an error.
 func backfillExit(ctx context.Context, c *cmdutil.Session, w io.Writer, v api.ScheduleView) error {
 	b := v.Backfill
-	_, _ = fmt.Fprintf(w, "hearth: the backfill %s\n", b.Describe())
+	if b.Count > 0 || b.Stopped() {
+		_, _ = fmt.Fprintf(w, "hearth: the backfill %s\n", b.Describe())
+	}
 	if !b.Stopped() {
 		return nil
 	}
-	stop := api.RunView{DueAt: b.CurrentAt, StoppedBy: b.StoppedBy, StoppedByRun: b.StoppedByRun}
-	if reason := job.ReasonOfStop(ctx, c, v.User, stop); reason != "" && b.State != model.RunPaused {
+	reason, _ := job.ReasonOfStop(ctx, c, api.ScheduleRef{User: v.User, Name: b.StoppedBy}, b.Current)
+	if reason != "" && b.Failed() {
 		_, _ = fmt.Fprintf(w, "hearth: %s: %s\n", b.StoppedBy, strings.TrimSpace(reason))
 	}
-	if command := v.Continuation(); command != "" {
-		_, _ = fmt.Fprintf(w, "hearth: to continue, use `%s`\n", command)
-	}
+	_, _ = fmt.Fprintf(w, "hearth: to continue, use `%s`\n", b.Continuation(v.User))
 	return cmdutil.Exit(cmdutil.ExitFailed)
 }

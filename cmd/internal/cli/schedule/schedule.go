@@ -22,15 +22,17 @@ func NewSchedule(s cmdutil.Streams) *cobra.Command {
 		Long: `A schedule starts a job at the times of a cron expression. To create or update
 one, add --name and --schedule to "hearth spark submit" or "hearth submit", as in the
 first example. The schedule keeps the job's files, and each run reads the current secrets.
-With --after NAME in place of --schedule, the job is a later step of a chain: it runs
-whenever that schedule has succeeded, for the same due time.
+With --after NAME in place of --schedule, the job is a later step of a pipeline: it runs
+whenever that schedule has succeeded, for the same due time. Repeat --after to wait for
+several schedules.
 
 Runs never overlap: if the previous run is still active, the next run is skipped, and
 "hearth schedule show" says so. If the cluster was down and missed several runs, it
 makes up only for the latest. The job can read the time for which it was scheduled
 from the environment variable ` + model.EnvScheduledTime + `.
 
-A run is an ordinary job: "hearth logs NAME" and "hearth why NAME" select the latest.`,
+A run is an ordinary job. "hearth logs NAME" selects the latest job, and "hearth why NAME"
+explains the latest due time.`,
 		Example: "  hearth spark submit --name nightly --schedule '0 2 * * *' --time-zone Europe/Berlin etl.py\n" +
 			"  hearth spark submit --name report --after nightly report.sql\n" +
 			"  hearth schedule run nightly --follow\n" +
@@ -38,7 +40,7 @@ A run is an ordinary job: "hearth logs NAME" and "hearth why NAME" select the la
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(newScheduleList(s), newScheduleShow(s), newScheduleRun(s),
-		newSchedulePause(s), newScheduleResume(s), newScheduleDelete(s))
+		newSchedulePause(s), newScheduleResume(s), newScheduleDelete(s), newStopBackfill(s), newDismissBackfill(s))
 	return cmd
 }
 
@@ -48,6 +50,8 @@ func newScheduleList(s cmdutil.Streams) *cobra.Command {
 		Short: "List schedules with their next time and recent outcomes",
 		Long: `List the schedules of all users. PROBLEMS says what would keep a run from starting
 now, such as a deleted secret. With -o wide, NEXT is a time in the schedule's time zone.
+LAST is the state of the latest due time, and FAILED counts the due times that have
+failed and not succeeded since.
 
 RECENT has one character for each of the last ten entries, with the latest on the
 right. Consecutive due times that did not run for the same reason are one entry.
@@ -97,7 +101,8 @@ func newScheduleShow(s cmdutil.Streams) *cobra.Command {
 		Short: "Show a schedule and its runs",
 		Long: fmt.Sprintf(`Show a schedule with its last %d entries, the latest first. An entry is a run, or
 the reason why a due time has none. DUE is in the schedule's time zone. For a step
-of a chain, a grid first shows all steps for the latest due times.
+of a pipeline, a grid first shows all steps for the latest due times, and for those
+that have failed.
 
 With --submission, the owner or an operator sees what the schedule runs instead.`, model.MaxRuns),
 		Example: "  hearth schedule show nightly\n  hearth schedule show nightly --user ann --submission",
@@ -120,7 +125,7 @@ func newSchedulePause(s cmdutil.Streams) *cobra.Command {
 		Short: "Stop a schedule from starting runs",
 		Long: `Stop a schedule from starting runs until it is resumed. An active run continues,
 and "hearth schedule run" still works. A pause also stops a backfill, and the later
-steps of a chain do not run either. Submitting the name again does not resume it.`,
+steps of a pipeline do not run either. Submitting the name again does not resume it.`,
 		Example: "  hearth schedule pause nightly",
 	}
 	ref := bindSchedule(cmd, s)
@@ -160,7 +165,7 @@ func newScheduleDelete(s cmdutil.Streams) *cobra.Command {
 		Use:   "delete NAME",
 		Short: "Delete a schedule",
 		Long: `Delete a schedule. An active run continues, and earlier runs stay in the history.
-Delete the later steps of a chain first. To keep the schedule for later, use
+Delete the later steps of a pipeline first. To keep the schedule for later, use
 "hearth schedule pause".`,
 		Example: "  hearth schedule delete nightly",
 	}
@@ -174,6 +179,48 @@ Delete the later steps of a chain first. To keep the schedule for later, use
 			return nil, nil, err
 		}
 		return cmdutil.Done("deleted schedule %s%s", args[0], activeRunNote(v))
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+func newStopBackfill(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "stop-backfill NAME",
+		Short: "Stop a schedule's backfill",
+		Long: `Stop the backfill that was started for a schedule. Its active runs continue, and so do
+the steps after them, but no further due time starts. The regular runs go on.`,
+		Example: "  hearth schedule stop-backfill nightly",
+	}
+	ref := bindSchedule(cmd, s)
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		if err := c.ChangeSchedule(ctx, ref(args), model.ScheduleStopBackfill); err != nil {
+			return nil, nil, err
+		}
+		v, err := c.Schedule(ctx, ref(args))
+		if err != nil || v.Backfill == nil || v.Backfill.State != model.RunStopped {
+			return cmdutil.Done("schedule %s has no active backfill", args[0])
+		}
+		return cmdutil.Done("stopped the backfill of %s%s; to continue, use `%s`",
+			args[0], activeRunNote(v), v.Backfill.Continuation(v.User))
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
+}
+
+func newDismissBackfill(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "dismiss-backfill NAME",
+		Short: "Give up a schedule's stopped backfills",
+		Long: `Give up the backfills of a schedule that have stopped, so that "hearth status" no longer
+reports them. A due time that has failed stays failed. One that a backfill was to repeat
+counts as succeeded again, so --missing leaves it alone.`,
+		Example: "  hearth schedule dismiss-backfill nightly",
+	}
+	ref := bindSchedule(cmd, s)
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		if err := c.ChangeSchedule(ctx, ref(args), model.ScheduleDismissBackfill); err != nil {
+			return nil, nil, err
+		}
+		return cmdutil.Done("schedule %s has no stopped backfill any more", args[0])
 	}
 	return cmdutil.ClientCommand(s, cmd, call)
 }

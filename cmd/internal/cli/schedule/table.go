@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
@@ -15,20 +15,27 @@ import (
 )
 
 func schedulesTable(w io.Writer, list []api.ScheduleView) error {
-	t := cmdutil.NewTable(w, "NAME", "USER", "SCHEDULE", "NEXT", "LAST", "RECENT", "PROBLEMS").
-		OmitEmpty("PROBLEMS").
+	t := cmdutil.NewTable(w, "NAME", "USER", "SCHEDULE", "NEXT", "LAST", "RECENT", "FAILED", "PROBLEMS").
+		OmitEmpty("FAILED", "PROBLEMS").
 		Spare("RECENT", "SCHEDULE", "NEXT").
 		Shorten("SCHEDULE", "PROBLEMS")
 	for _, v := range list {
 		var last model.RunState
-		if i := slices.IndexFunc(v.Runs, func(r api.RunView) bool { return !r.Extra }); i >= 0 {
-			last = v.Runs[i].State
+		if v.Latest != nil {
+			last = v.Latest.State
+		}
+		failed, problems := "", slices.Clone(v.Problems)
+		if v.FailedCount > 0 {
+			failed = strconv.Itoa(v.FailedCount)
+		}
+		for _, b := range v.StoppedBackfills {
+			problems = append(problems, "its backfill "+b.Describe())
 		}
 		next := cmdutil.FormatNext(v, 1)
 		if !cmdutil.IsWide(w) && !v.Paused && len(v.Next) > 0 {
 			next = cmdutil.Time(v.Next[0]).String()
 		}
-		t.Row(v.Name, v.User, cmdutil.FormatCron(v), next, last, outcomes(v.Runs), strings.Join(v.Problems, "; "))
+		t.Row(v.Name, v.User, cmdutil.FormatCron(v), next, last, outcomes(v.Runs), failed, strings.Join(problems, "; "))
 	}
 	return t.Flush()
 }
@@ -65,10 +72,24 @@ func scheduleTable(w io.Writer, v api.ScheduleView) error {
 	if len(v.Queued) > 0 {
 		line("queued", model.JoinFirst(v.Queued, cmdutil.MaxNamedSteps))
 	}
-	if b := v.Backfill; b != nil {
+	command := func(name, text string) { // unwrapped, for pasting
+		_, _ = fmt.Fprintf(w, "%-13s%s\n", name, safetext.Line(text))
+	}
+	if v.FailedCount > 0 {
+		line("failed", cmdutil.DescribeFailedTimes(v))
+		command("to repair", cmdutil.RepairCommand(v))
+	}
+	if b := v.Backfill; b != nil && b.State == model.RunFinished {
 		line("backfill", b.Describe())
-		if command := v.Continuation(); command != "" {
-			_, _ = fmt.Fprintf(w, "%-13s%s\n", "to continue", safetext.Line(command)) // unwrapped, for pasting
+	}
+	for _, b := range cmdutil.OpenBackfills(v) {
+		if b.Step == v.Name {
+			line("backfill", b.Describe())
+		} else {
+			line("backfill", "of "+b.Step+" "+b.Describe())
+		}
+		if b.Stopped() {
+			command("to continue", b.Continuation(v.User))
 		}
 	}
 	line("notify", v.Notify)
@@ -95,28 +116,6 @@ func scheduleTable(w io.Writer, v api.ScheduleView) error {
 			elapsed = cmdutil.SpanMs(r.ElapsedMs)
 		}
 		t.Row(cmdutil.FormatDueTimes(r, layout), r.ID, r.State, cmdutil.Time(r.StartedAt), elapsed, r.Reason)
-	}
-	return t.Flush()
-}
-
-// chainTable prints the grid of a chain, which may be nil.
-func chainTable(w io.Writer, chain *api.ChainView) error {
-	if chain == nil {
-		return nil
-	}
-	_, _ = fmt.Fprintln(w)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0) // a cmdutil.Table needs fixed names for its columns
-	cells := []string{"DUE"}
-	for _, step := range chain.Steps {
-		cells = append(cells, safetext.Line(step.Name))
-	}
-	_, _ = fmt.Fprintln(t, strings.Join(cells, "\t"))
-	for _, row := range chain.Rows {
-		cells = []string{cmdutil.ReformatTime(row.DueAt, cmdutil.ShortDueLayout)}
-		for _, cell := range row.Cells {
-			cells = append(cells, cmdutil.OrDash(string(cell.State)))
-		}
-		_, _ = fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
 	return t.Flush()
 }

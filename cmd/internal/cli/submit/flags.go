@@ -121,7 +121,7 @@ type recurringFlags struct {
 	Replace  bool
 	Notify   string
 	cron     string
-	after    string
+	after    []string
 	timeZone string
 	Named    bool // the user has chosen the job's name
 }
@@ -133,8 +133,11 @@ func (r *recurringFlags) bind(cmd *cobra.Command) {
 		"`webhook` to notify when the job fails, skips a run or recovers (see hearth webhook list)")
 	fs.Func("schedule", "run at the times of this cron `expression`, such as '0 2 * * *' or @hourly, instead of now",
 		NonEmpty(&r.cron))
-	fs.Func("after", "run whenever this `schedule` of yours has succeeded, for the same due time, instead of now",
-		NonEmpty(&r.after))
+	fs.Func("after", "run whenever this `schedule` of yours has succeeded, for the same due time, instead of now "+
+		"(repeatable: all must have succeeded)", func(name string) error {
+		r.after = append(r.after, "")
+		return NonEmpty(&r.after[len(r.after)-1])(name)
+	})
 	fs.Func("time-zone", "time `zone` of --schedule and its runs, such as Europe/Berlin "+
 		"(default: unchanged, or the cluster's time_zone for a new schedule)", NonEmpty(&r.timeZone))
 }
@@ -156,7 +159,7 @@ func GroupRecurringFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	_ = cmd.RegisterFlagCompletionFunc("notify", cmdutil.CompleteWebhooks(s)) // GroupFlags has found the flag
 }
 
-func (r *recurringFlags) Scheduled() bool { return r.cron != "" || r.after != "" }
+func (r *recurringFlags) Scheduled() bool { return r.cron != "" || len(r.after) > 0 }
 
 // CheckSchedule adds any errors in the use of --schedule or --after to ps, and sets Recurring.Named. name is the
 // one that the user has given, if any.
@@ -171,7 +174,7 @@ func (f *WorkFlags) CheckSchedule(name string, ps *Problems) {
 		return
 	}
 	flag := "--after"
-	if r.after == "" {
+	if len(r.after) == 0 {
 		flag = "--schedule"
 		ps.Add(cron.CheckNew(r.cron, r.timeZone))
 	} else if r.cron+r.timeZone != "" {

@@ -1,10 +1,11 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"time"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +46,7 @@ like "hearth wait", and has its exit codes.`,
 			return f.StartStored(cmd, s, func(ctx context.Context, c *cmdutil.Session) (api.RunResponse, error) {
 				resp, err := c.Rerun(ctx, api.RerunRequest{ID: model.JobID(args[0]), Only: only})
 				if err == nil {
-					printRerun(ctx, c, s.Err, string(resp.ID), only)
+					printRerun(ctx, c, s.Err, resp, only)
 				}
 				return resp, err
 			})
@@ -75,8 +76,9 @@ func (f *WorkFlags) StartStored(
 	})
 }
 
-// printRerun says which due time the new job id has kept, what follows it, and what it stops.
-func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string, only bool) {
+// printRerun says which due time the new job has kept, what follows it, and what it stops.
+func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, resp api.RunResponse, only bool) {
+	id := string(resp.ID)
 	job, err := c.Job(ctx, api.JobRequest{ID: id})
 	if err != nil { // the job is submitted, and the wait reports a lasting error
 		return
@@ -84,7 +86,9 @@ func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string,
 	if job.ScheduledTime != "" {
 		_, _ = fmt.Fprintf(w, "hearth: %s keeps the due time %s\n", id, safetext.Line(job.ScheduledTime))
 		schedule, _ := c.Schedule(ctx, api.ScheduleRef{User: job.User, Name: job.Name}) // it may have been deleted
-		warnOfOldCode(w, job, schedule)
+		if resp.OldCode {
+			warnOfOldCode(w, job, schedule)
+		}
 		if !only {
 			cmdutil.PrintLaterSteps(w, schedule)
 		}
@@ -94,17 +98,15 @@ func printRerun(ctx context.Context, c *cmdutil.Session, w io.Writer, id string,
 	}
 }
 
-// warnOfOldCode warns if a rerun's schedule was submitted again after the due time. It does not compare the
-// submissions, because the masters mask them for everyone but an authenticated owner.
+// warnOfOldCode warns that a rerun's schedule has another submission by now.
 func warnOfOldCode(w io.Writer, job api.JobView, schedule api.ScheduleView) {
-	due, _ := time.Parse(time.RFC3339, job.ScheduledTime) // the masters have formatted both
-	updated, _ := time.Parse(time.RFC3339, schedule.SubmittedAt)
-	if updated.Unix() <= due.Unix() {
-		return
+	due := job.ScheduledTime
+	if i := slices.IndexFunc(schedule.Runs, func(r api.RunView) bool { return r.ID == job.ID }); i >= 0 {
+		due = cmp.Or(schedule.Runs[i].Due, due)
 	}
 	_, _ = fmt.Fprintf(safetext.NewWriter(w),
 		"hearth: warning: the schedule was updated since then, but %s runs the old code and settings\n"+
 			"hearth: to run the new code, use `hearth kill --wait %[1]s`, "+
 			"then `hearth schedule run %[2]s --for %[3]s`\n",
-		job.ID, cmdutil.ScheduleArguments(job), job.ScheduledTime)
+		job.ID, cmdutil.ScheduleArguments(job), due)
 }

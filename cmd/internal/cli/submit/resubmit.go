@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
@@ -60,7 +61,11 @@ func scheduleSettings(ctx context.Context, c *cmdutil.Session, name string) sett
 	}
 	s := settingsOf(v)
 	if schedule.After != "" {
-		s["--after "] = safetext.ShellWord(schedule.After, "NAME")
+		var names []string
+		for _, name := range cmdutil.Predecessors(schedule) {
+			names = append(names, safetext.ShellWord(name, "NAME"))
+		}
+		s["--after "] = strings.Join(names, " --after ")
 		return s
 	}
 	s["--schedule "], s["--time-zone "] = safetext.ShellWord(schedule.Cron, "CRON"), schedule.TimeZone

@@ -105,8 +105,9 @@ func (f *WorkFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	if err := f.checkReadOnly(ctx, cmd, c, &job); err != nil {
 		return err
 	}
-	req := api.SetScheduleRequest{
-		Submission: job, Cron: f.Recurring.cron, TimeZone: f.Recurring.timeZone, After: f.Recurring.after,
+	req := api.SetScheduleRequest{Submission: job, Cron: f.Recurring.cron, TimeZone: f.Recurring.timeZone}
+	if after := f.Recurring.after; len(after) > 0 {
+		req.After, req.AlsoAfter = after[0], after[1:]
 	}
 	before := scheduleSettings(ctx, c, job.Name)
 	resp, err := c.SetSchedule(ctx, req)
@@ -146,11 +147,18 @@ func printScheduled(w io.Writer, v ScheduledView) {
 		verb = "updated"
 	}
 	_, _ = fmt.Fprintf(w, "hearth: %s schedule %s: %s\n", verb, v.Name, cmdutil.FormatCron(v.ScheduleView))
+	for _, due := range v.Queued { // another hour may have made a day due
+		_, _ = fmt.Fprintf(w, "hearth:   queued for %s\n", cmdutil.FormatDue(due))
+	}
 	for _, due := range v.Next {
 		_, _ = fmt.Fprintf(w, "hearth:   due %s\n", cmdutil.FormatDue(due))
 	}
 	if v.Paused {
 		_, _ = fmt.Fprintf(w, "hearth: it is paused, and starts nothing until `hearth schedule resume %s`\n", name)
+	}
+	if v.After != "" {
+		_, _ = fmt.Fprintf(w, "hearth: to run it for a past day, use `hearth schedule run %s --for DATE`\n", name)
+		return
 	}
 	_, _ = fmt.Fprintf(w, "hearth: to run it now, use `hearth schedule run %s`\n", name)
 }

@@ -1,0 +1,466 @@
+package recurring
+
+import (
+	"fmt"
+	"math/rand"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
+)
+
+// cell is a step and a date.
+type cell struct{ step, date string }
+
+// cellHistory is what the oracle knows of a cell.
+type cellHistory struct {
+	jobs int
+	// good is set if the last job that wrote has succeeded, and no earlier step has succeeded since.
+	good bool
+	// asked is set by a user's request to repeat the cell or by a predecessor's success, and askedIfMissing by
+	// --missing. A start uses up askedIfMissing, and one of asked.
+	asked          int
+	askedIfMissing bool
+	// owed is set from a backfill's request until the cell has run.
+	owed bool
+}
+
+// pipelineMonth is a pipeline with joins. Its oracle sees only jobs and users' requests, and reads no record.
+type pipelineMonth struct {
+	*month
+	steps  []string
+	before map[string][]string
+	cells  map[cell]*cellHistory
+	active map[model.JobID]cell
+	backup *fsm.View
+}
+
+func newPipelineMonth(r *scheduleRig, seed int64, level uint32) *pipelineMonth {
+	m := &pipelineMonth{
+		month: &month{
+			year: &year{scheduleRig: r, rand: rand.New(rand.NewSource(seed)), network: rand.New(rand.NewSource(seed))},
+			only: map[model.JobID]bool{}, ends: map[model.JobID]int64{}, counts: map[string]int{},
+		},
+		before: map[string][]string{}, cells: map[cell]*cellHistory{}, active: map[model.JobID]cell{},
+	}
+	for next := uint32(fsm.FeatureLevel2); next <= level; next++ {
+		m.must(command.RaiseFeatureLevel(next))
+	}
+	offer := &replogv1.Offer{Hostname: "host", GrpcAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:2", Cores: 16, MemoryMib: 4096}
+	worker := &replogv1.RegisterWorker{Id: "w1", Incarnation: 1, BootId: "boot", Offer: offer}
+	m.must(&replogv1.Command{Kind: &replogv1.Command_RegisterWorker{RegisterWorker: worker}})
+	m.observe = m.observeJobs
+	return m
+}
+
+// set submits a step with "CRON in ZONE" or "after A B".
+func (m *pipelineMonth) set(name, when string) error {
+	spec := model.JobSpec{
+		Name: name, Kind: model.KindBatch, Executors: 1, Completions: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
+	}
+	set, after := &replogv1.SetSchedule{Submission: codec.SpecToProto(spec)}, []string(nil)
+	if names, ok := strings.CutPrefix(when, "after "); ok {
+		after = strings.Fields(names)
+		set.After, set.AlsoAfter = after[0], after[1:]
+	} else {
+		set.Cron, set.TimeZone, _ = strings.Cut(when, " in ")
+	}
+	if err := PlanSubmission(m.fsm.View(), annsJob(name), set, m.now()); err != nil {
+		return err
+	}
+	err := m.apply(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}).Err()
+	if err == nil {
+		m.before[name] = after
+		if !slices.Contains(m.steps, name) {
+			m.steps = append(m.steps, name)
+		}
+	}
+	return err
+}
+
+// build takes pairs of arguments for set.
+func (m *pipelineMonth) build(pairs ...string) {
+	m.t.Helper()
+	for pair := range slices.Chunk(pairs, 2) {
+		if err := m.set(pair[0], pair[1]); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+func (m *pipelineMonth) cell(step, date string) *cellHistory {
+	if m.cells[cell{step, date}] == nil {
+		m.cells[cell{step, date}] = &cellHistory{}
+	}
+	return m.cells[cell{step, date}]
+}
+
+func (m *pipelineMonth) follows(step, earlier string) bool {
+	return slices.ContainsFunc(m.before[step], func(name string) bool { return name == earlier || m.follows(name, earlier) })
+}
+
+func (m *pipelineMonth) observeJobs(before, after *fsm.View, cmd *replogv1.Command, res fsm.Result) {
+	m.observeEnds(after)
+	job, ok := after.Job(res.Job)
+	if !ok || cmd.GetKillJob() != nil {
+		return
+	}
+	c := cell{job.Spec.Name, job.Spec.ScheduledTime[:10]}
+	h, fail := m.cell(c.step, c.date), func(what string) { m.t.Errorf("%s: %v has started %s", model.RFC3339(m.now()), c, what) }
+	m.only[job.ID] = cmd.GetRerun().GetOnly()
+	isRegular := h.jobs == 0 && len(m.before[c.step]) == 0
+	switch incomplete := !h.good || h.owed; {
+	case cmd.GetRerun() != nil, isRegular, h.askedIfMissing && incomplete:
+	case h.asked > 0:
+		h.asked--
+	default:
+		fail("unasked")
+	}
+	h.jobs, h.askedIfMissing = h.jobs+1, false
+	for _, step := range m.steps {
+		adjacent := slices.Contains(m.before[c.step], step) || slices.Contains(m.before[step], c.step)
+		earlier := m.follows(c.step, step) && !m.only[job.ID]
+		for _, id := range before.UnfinishedJobs(annsJob(step)) {
+			other, _ := before.Job(id)
+			conflicts := other.Spec.ScheduledTime[:10] == c.date && (adjacent || earlier)
+			if step == c.step || conflicts {
+				fail("beside " + step)
+			}
+		}
+		// A rerun may repeat a run that had no input either.
+		excused := cmd.GetRerun() != nil && m.cell(step, c.date).jobs == 0
+		if adjacent && earlier && !m.cell(step, c.date).good && !excused {
+			fail("without its input from " + step)
+		}
+	}
+	m.active[job.ID] = c
+}
+
+func (m *pipelineMonth) observeEnds(v *fsm.View) {
+	for id, c := range m.active {
+		job, found := v.Job(id)
+		if found && !job.State.Terminal() {
+			continue
+		}
+		delete(m.active, id)
+		h := m.cell(c.step, c.date)
+		if found && job.State == model.JobKilled && job.StartedWall == 0 {
+			continue
+		}
+		h.good, h.owed = found && job.State == model.JobFinished, false
+		for _, step := range m.steps {
+			if later := m.cell(step, c.date); h.good && !m.only[id] && m.follows(step, c.step) {
+				later.good = false
+				if slices.Contains(m.before[step], c.step) {
+					later.asked = max(later.asked, 1)
+				}
+			}
+		}
+	}
+}
+
+// fill asks for a backfill as the endpoint does, and returns its plan, or nil if it is refused.
+func (m *pipelineMonth) fill(step, from, to string, missing bool) *api.RunPlan {
+	m.stopLeader()
+	defer m.elect()
+	j := m.job(step)
+	table, _ := NewTimetable(j)
+	dues, err := table.PastRange(from, to, m.wall())
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	plan, _ := table.Plan(m.t.Context(), model.NewBackfillScope(m.fsm.View().Pipeline(j), step, missing, false), dues)
+	first, last := dues[0], dues[len(dues)-1]
+	run := &replogv1.RunSchedule{Key: codec.JobKeyToProto(j.Key), SubmitIndex: j.Schedule.SubmitIndex, Backfill: &replogv1.BackfillRange{
+		FirstWall: first.Wall, LastWall: last.Wall, First: table.ToProto(first.Period), Last: table.ToProto(last.Period),
+		Count: int64(plan.DueCount), Missing: missing,
+	}}
+	if !m.ask(fmt.Sprint("backfills with missing ", missing), &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}) {
+		return nil
+	}
+	for _, due := range dues {
+		for _, other := range m.steps {
+			h, later := m.cell(other, table.Label(due.Period.Key)), other == step || m.follows(other, step)
+			switch {
+			case missing:
+				h.askedIfMissing = h.askedIfMissing || later || m.follows(step, other)
+			case other == step:
+				h.asked, h.owed = h.asked+1, true
+			case later:
+				h.owed = true
+			}
+		}
+	}
+	return plan
+}
+
+// pass lets the leader and the worker act for some hours.
+func (m *pipelineMonth) pass(hours int, faults bool) {
+	for range 2 * hours {
+		m.skipTo(m.now() + 30*minuteMs)
+		time.Sleep(40 * time.Second) // longer than the loop takes to notice
+		m.work(faults)
+		time.Sleep(time.Duration(m.rand.Intn(300)) * time.Millisecond) // a fault may come before the next step starts
+		if faults && !m.t.Failed() {
+			m.pipelineFault()
+		}
+	}
+}
+
+func (m *pipelineMonth) daysAgo(n int) string {
+	return m.wall().UTC().AddDate(0, 0, -n).Format(time.DateOnly)
+}
+
+func (m *pipelineMonth) pipelineFault() {
+	j, ago := m.job(m.steps[m.rand.Intn(len(m.steps))]), 2+m.rand.Intn(8)
+	switch n := m.rand.Intn(600); {
+	case n < 30:
+		m.counts["failovers"]++
+		m.elect()
+	case n < 31:
+		m.counts["outages"]++
+		m.stopLeader()
+		m.skipTo(m.now() + m.rand.Int63n(2*dayMs))
+		m.elect()
+	case n < 41:
+		m.fill(j.Key.Name, m.daysAgo(ago+m.rand.Intn(4)), m.daysAgo(ago), n%2 == 0)
+	case n < 55 && len(j.Runs) > 0:
+		id := j.Runs[m.rand.Intn(len(j.Runs))].ID
+		if spec, err := m.fsm.View().Submission(id); err == nil {
+			table, _ := NewTimetable(j)
+			rerun := &replogv1.Rerun{Id: string(id), Submission: codec.SpecToProto(spec), Token: "token", Only: n%4 == 0}
+			rerun.Period = table.ToProto(table.DueOfJob(id, spec.ScheduledTime).Period)
+			m.ask("reruns", &replogv1.Command{Kind: &replogv1.Command_Rerun{Rerun: rerun}})
+		}
+	case n < 75:
+		for _, id := range m.fsm.View().UnfinishedJobs(j.Key) {
+			m.ask("kills", &replogv1.Command{Kind: &replogv1.Command_KillJob{KillJob: &replogv1.KillJob{Job: string(id)}}})
+		}
+	case n < 81:
+		m.counts["moves"]++
+		m.stopLeader()
+		m.build([]string{"east", "west"}[n%2], m.randomTime())
+		m.backup = nil // its restore would make the days since unknown
+		m.elect()
+	case n < 85 && m.backup != nil:
+		m.counts["restores"]++
+		m.stopLeader()
+		m.install(m.fsm.View().Restored(m.backup, fsm.Rollback{Wall: m.now(), Tick: m.now()}))
+		m.observeEnds(m.fsm.View())
+		m.elect()
+	case n >= 570:
+		m.backup = m.fsm.View()
+	}
+}
+
+func (m *pipelineMonth) randomTime() string {
+	zones := []string{"Pacific/Kiritimati", "Asia/Tokyo", "Europe/Berlin", "America/Los_Angeles", "Pacific/Pago_Pago"}
+	return fmt.Sprintf("30 %d * * * in %s", []int{0, 2, 12, 23}[m.rand.Intn(4)], zones[m.rand.Intn(len(zones))])
+}
+
+func (m *pipelineMonth) jobs() (n int) {
+	for _, h := range m.cells {
+		n += h.jobs
+	}
+	return n
+}
+
+// wantJobs compares the number of jobs that a step has had for consecutive dates.
+func (m *pipelineMonth) wantJobs(step, from string, want ...int) {
+	m.t.Helper()
+	first, _ := time.Parse(time.DateOnly, from)
+	var got []int
+	for i := range want {
+		got = append(got, m.cell(step, first.AddDate(0, 0, i).Format(time.DateOnly)).jobs)
+	}
+	if !slices.Equal(got, want) {
+		m.t.Errorf("%s has had %v jobs for the days from %s, want %v", step, got, from, want)
+	}
+}
+
+// The clocks change on 14 March in Los Angeles, and on 28 March in Berlin.
+func TestSimPipeline_OneMissingMakesAMonthOfFaultsWhole(t *testing.T) {
+	total := map[string]int{}
+	for seed := range int64(testtier.Size(2, 40)) {
+		withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+			seed := seed + testtier.FirstSeed(t)
+			m := newPipelineMonth(r, seed, fsm.FeatureLevel4)
+			m.counts, m.propose = total, m.proposeUnreliably
+			m.build("east", "0 2 * * * in Asia/Tokyo", "west", "0 23 * * * in America/Los_Angeles", "left", "after east",
+				"right", "after east", "middle", "after left", "diamond", "after right middle", "join", "after diamond west")
+			m.elect()
+			m.pass(31*24, true)
+			last := m.daysAgo(0)
+			m.pass(6*24, false)
+			plan := m.fill("join", "2027-02-25", last, true)
+			if plan == nil || !plan.Whole() {
+				t.Fatalf("seed %d: got the plan %+v, want one that completes every day", seed, plan)
+			}
+			total["missing runs"] += plan.RunCount
+			for hours := 0; m.job("join").Schedule.Backfill.Active() && hours < 40*24; hours++ {
+				m.pass(1, false)
+			}
+			for day := time.Date(2027, 2, 25, 0, 0, 0, 0, time.UTC); day.Format(time.DateOnly) <= last; day = day.AddDate(0, 0, 1) {
+				for _, step := range m.steps {
+					if h := m.cell(step, day.Format(time.DateOnly)); !h.good {
+						t.Errorf("seed %d: %s is not complete for %s: %+v", seed, step, day.Format(time.DateOnly), h)
+					}
+				}
+			}
+			if again := m.fill("east", "2027-02-25", last, true); again == nil || again.RunCount > 0 || !again.Whole() {
+				t.Errorf("seed %d: a second --missing has the plan %+v", seed, again)
+			}
+			for _, step := range m.steps {
+				if s := m.job(step).Schedule; len(s.Stopped) > 0 || len(s.Record.Ranges) > 20 {
+					t.Errorf("seed %d: %s still has the backfills %+v and the ranges %+v", seed, step, s.Stopped, s.Record.Ranges)
+				}
+			}
+			total["runs"] += m.jobs()
+		})
+	}
+	t.Log(total)
+	const kinds = "runs,long runs,failures,failovers,outages,backfills with missing true,backfills with missing false,reruns,kills,moves,restores"
+	for kind := range strings.SplitSeq(kinds, ",") {
+		if total[kind] == 0 {
+			t.Errorf("there were no %s", kind)
+		}
+	}
+}
+
+func TestSimPipeline_MovedHoursAndZonesRunEachDayOnce(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC", "b", "after a")
+		m.elect()
+		m.pass(24, false)
+		m.fill("a", "2027-02-01", "2027-02-20", false)
+		for range 60 {
+			m.stopLeader()
+			m.build("a", m.randomTime())
+			m.elect()
+			m.pass(1+m.rand.Intn(16), false)
+		}
+		m.pass(48, false)
+		for _, step := range m.steps {
+			m.wantJobs(step, "2027-02-01", append(slices.Repeat([]int{1}, 20), 0)...)
+			m.wantJobs(step, "2027-03-11", slices.Repeat([]int{1}, 20)...)
+		}
+	})
+}
+
+func TestSimPipeline_RefusesTimesThatDiffer(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * 1-5 in UTC", "b", "30 9 * * mon-fri in Asia/Tokyo", "join", "after a b",
+			"daily", "@daily in UTC", "hourly", "@hourly in UTC", "tokyo", "0 * * * * in Asia/Tokyo", "utc", "0 0-23 * * * in UTC")
+		m.fill("hourly", "2027-03-01", "2027-03-02", false)
+		m.fill("daily", "2027-03-01", "2027-03-02", false)
+		m.stopLeader()
+		for _, tc := range [][3]string{
+			{"x", "after a daily", "same dates"},
+			{"x", "after daily hourly", "same dates"},
+			{"x", "after hourly tokyo", "same dates"},
+			{"x", "after hourly utc", "<nil>"},
+			{"b", "30 9 * * * in Asia/Tokyo", "the predecessors of join"},
+			{"a", "after join", "no cycles"},
+			{"hourly", "30 * * * * in UTC", "has a backfill"},
+			{"daily", "0 0 * * 1 in UTC", "has a backfill"},
+			{"daily", "0 5 * * * in Asia/Tokyo", "<nil>"},
+		} {
+			if got := fmt.Sprint(m.set(tc[0], tc[1])); !strings.Contains(got, tc[2]) {
+				t.Errorf("%s %s: got %s, want %q", tc[0], tc[1], got, tc[2])
+			}
+		}
+	})
+}
+
+func partsOf(list []api.PlanPart) (got []string) {
+	for _, p := range list {
+		got = append(got, p.Times()+": "+strings.Join(p.Steps, " "))
+	}
+	return got
+}
+
+// A range from Friday to Monday must not vouch for a Saturday that was not due then.
+func TestSimPipeline_NewDueDaysAreUnknown(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * 1-5 in UTC", "b", "after a")
+		m.fill("a", "2027-03-04", "2027-03-09", false)
+		m.pass(24, false)
+		m.change("b", model.SchedulePause)
+		m.fill("a", "2027-03-09", "2027-03-09", false)
+		m.pass(4, false)
+		m.build("a", "0 2 * * * in UTC")
+		plan := m.fill("b", "2027-03-04", "2027-03-09", true)
+		if diff := cmp.Diff([]string{"2027-03-06 to 2027-03-07: a b"}, partsOf(plan.Unknown)); diff != "" {
+			t.Errorf("got %+v (-want +got):\n%s", plan, diff)
+		}
+		if diff := cmp.Diff([]string{"2027-03-09: b"}, partsOf(plan.Runs)); diff != "" { // its input has changed
+			t.Errorf("runs (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// The zone is ahead of UTC, and the time is midnight, so that a wrong offset gives a wrong date.
+func TestSimPipeline_RaiseKeepsWhatIsInFlight(t *testing.T) {
+	for hours := range testtier.Size(4, 12) {
+		withScheduleRig(t, "2027-03-26T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+			m := newPipelineMonth(r, 1, fsm.FeatureLevel3)
+			m.build("a", "0 0 * * * in Europe/Berlin", "b", "after a", "c", "after b")
+			m.elect()
+			m.pass(3*24+9, false)
+			m.fill("a", "2027-01-01", "2027-01-04", false)
+			m.pass(1+2*hours, false)
+			m.must(command.RaiseFeatureLevel(fsm.FeatureLevel4))
+			m.pass(48, false)
+			for _, step := range m.steps {
+				m.wantJobs(step, "2027-01-01", 1, 1, 1, 1, 0)
+				m.wantJobs(step, "2027-03-26", 0, 1, 1, 1, 1, 1)
+			}
+			plan := m.fill("a", "2027-03-25", "2027-03-31", true)
+			if diff := cmp.Diff([]string{"2027-03-25 to 2027-03-26: a b c"}, partsOf(plan.Unknown)); diff != "" || plan.RunCount > 0 {
+				t.Errorf("got %+v (-want +got):\n%s", plan, diff)
+			}
+		})
+	}
+}
+
+func TestSimPipeline_MissingContinuesOnlyABackfillThatWasAskedToRunOnUnknownInput(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel3)
+		m.build("load", "0 2 1-5 * * in UTC")
+		m.must(command.RaiseFeatureLevel(fsm.FeatureLevel4))
+		m.build("report", "after load")
+		for day := range 5 {
+			m.cell("load", fmt.Sprint("2027-03-0", day+1)).good = true // before the record began
+		}
+		m.fill("report", "2027-03-03", "2027-03-05", false)
+		m.pass(1, false)
+		m.change("report", model.ScheduleStopBackfill)
+		m.fill("report", "2027-03-01", "2027-03-05", true)
+		m.pass(12, false)
+		m.wantJobs("report", "2027-03-01", 0, 0, 1, 1, 1)
+	})
+}
+
+func TestSimPipeline_StepThatGetsItsOwnEarlierHourKeepsToday(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 23 * * * in UTC", "b", "after a", "b", "0 2 * * * in UTC")
+		m.elect()
+		m.pass(24, false)
+		m.wantJobs("b", "2027-03-10", 1, 1)
+	})
+}
