@@ -37,6 +37,8 @@ type frame struct {
 	Charts bool
 	// Login is the user of the login cookie, or the zero value. render sets it.
 	Login api.Reader
+	// FormKeyHash is that of the login, so that the page can tell whether its forms would be accepted. render sets it.
+	FormKeyHash string
 	// Viewer is the user, however authenticated. Direct is set unless that user may be behind a load
 	// balancer, and so unable to reach the addresses of daemons. render sets both.
 	Viewer api.Reader
@@ -57,6 +59,16 @@ func (f frame) InCluster() bool {
 	return slices.Contains([]string{"workers", "queues", "usage", "masters"}, f.Nav)
 }
 
+// OtherMasters returns the masters whose web UI the viewer can open if this one stops responding.
+func (f frame) OtherMasters() []api.MasterView {
+	if f.Snap == nil || !f.Direct {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(f.Snap.Cluster.Masters), func(m api.MasterView) bool {
+		return m.ID == f.Snap.Cluster.Staleness.Master || !m.Alive || m.HTTPAddr == ""
+	})
+}
+
 type errorBody struct {
 	Code int
 	Text string
@@ -68,6 +80,9 @@ type errorBody struct {
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name string, f frame) {
 	if _, err := r.Cookie(cookieName(r)); err == nil {
 		f.Login = readerOf(r)
+		if _, hasBearer := bearerOf(r); !hasBearer {
+			_, f.FormKeyHash = h.session(r)
+		}
 	}
 	f.Viewer, f.Direct = readerOf(r), h.cfg.PublicURL == "" && !forwarded(r)
 	f.SignOn = h.cfg.SignOn != nil
@@ -101,9 +116,15 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 var idOrLiteral = regexp.MustCompile("`[^`]*`" + `|\bhearth [^,;:()]+|/\S+|\b(app|driver|worker)-[0-9a-f-]+`)
 
 // replaceIDs replaces the IDs in text with their names. Commands and paths keep their IDs, because users copy them:
-// in a command, a job's name would select its latest run.
+// in a command, a job's name would select its latest run. An ID in parentheses stays if the text has its name already.
 func replaceIDs(text string, names map[string]string) string {
-	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string { return cmp.Or(names[match], match) })
+	return idOrLiteral.ReplaceAllStringFunc(text, func(match string) string {
+		before, _, inParentheses := strings.Cut(text, "("+match+")")
+		if inParentheses && slices.Contains(strings.Fields(before), names[match]) {
+			return match
+		}
+		return cmp.Or(names[match], match)
+	})
 }
 
 func functions(static staticFiles, secure, proxied bool) template.FuncMap {

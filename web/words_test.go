@@ -93,6 +93,7 @@ func TestReplaceIDs_KeepsCommandsAndPaths(t *testing.T) {
 		"driver-1-3/1 failed on worker-1-b4, not worker-2": "nightly/1 failed on h3, not worker-2",
 		"see `hearth logs driver-1-3/1` on worker-1-b4":    "see `hearth logs driver-1-3/1` on h3",
 		"run hearth kill driver-1-3 (on worker-1-b4)":      "run hearth kill driver-1-3 (on h3)",
+		"the step nightly failed (driver-1-3)":             "the step nightly failed (driver-1-3)",
 		"no file /work/driver-1-3/1/a.csv on worker-1-b4":  "no file /work/driver-1-3/1/a.csv on h3",
 		"open https://example.org/jobs?id=driver-1-3":      "open https://example.org/jobs?id=driver-1-3",
 	} {

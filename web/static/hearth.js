@@ -8,6 +8,7 @@
   // All times are in ms. The pause between two refreshes grows with their duration, which relieves a busy master.
   const shortestPause = 1000, longestPause = 5000, pauseFactor = 10;
   const staleAfter = 5000, requestTimeout = 30000;
+  const silence = "the master does not respond", unreachable = "the master is unreachable";
   // A log, an error or a costly page is not fetched again, so only its banner is refreshed.
   const still = !!document.querySelector("[data-log], [data-still]") && !document.querySelector("main [data-live]");
   let updatedAt = new Date();
@@ -45,7 +46,18 @@
     const since = updatedAt.toISOString().slice(0, 19).replace("T", " ");
     setText(document.querySelector("[data-offline]"), cause && `This page has not been updated since ${since} UTC, because ${cause}.`);
     document.body.classList.toggle("stale", cause !== "");
-    for (const button of document.querySelectorAll('main form[method="post"] button')) button.ariaDisabled = cause ? "true" : null;
+    document.body.classList.toggle("unreachable", cause === silence || cause === unreachable);
+    for (const link of document.querySelectorAll(".others a")) link.href = new URL(link.href).origin + location.pathname + location.search;
+    const blocked = cause !== "" || document.querySelector("[data-form-key]:not([hidden])");
+    for (const button of document.querySelectorAll('main form[method="post"] button')) button.ariaDisabled = blocked ? "true" : null;
+  }
+
+  // A browser sends the session cookie to every port of a host, but only the port of the login has its form key.
+  async function checkFormKey(notice) {
+    const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(localStorage.formKey ?? ""));
+    notice.hidden = [...new Uint8Array(digest)].map((b) => b.toString(16).padStart(2, "0")).join("") === notice.dataset.formKey;
+    notice.querySelector("a").search = new URLSearchParams({ next: location.pathname + location.search });
+    setStale("");
   }
 
   function causeOf(status) {
@@ -56,7 +68,7 @@
   }
 
   async function refresh() {
-    const began = performance.now(), silence = "the master does not respond";
+    const began = performance.now();
     const overdue = setTimeout(setStale, staleAfter, silence);
     try {
       const response = await get(still ? "/banner" : location.href, { Accept: "text/html" });
@@ -69,7 +81,7 @@
       setStale(response.ok ? "" : causeOf(response.status));
       if (!response.ok) return longestPause;
     } catch (e) {
-      setStale(e.name === "TimeoutError" ? silence : "the master is unreachable");
+      setStale(e.name === "TimeoutError" ? silence : unreachable);
     } finally {
       clearTimeout(overdue);
     }
@@ -234,6 +246,7 @@
     if (event.persisted) document.querySelectorAll("form.filter").forEach((form) => form.reset());
   });
 
+  if (crypto.subtle) document.querySelectorAll("[data-form-key]").forEach(checkFormKey);
   document.querySelectorAll("[data-follow]").forEach(followLog);
   document.querySelectorAll('[data-live="log"]').forEach(showLogEnds);
   document.querySelectorAll('[data-live="progress"]').forEach(showProgress);
