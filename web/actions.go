@@ -151,22 +151,11 @@ func (h *Handler) rerunJob(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (h *Handler) runSchedule(w http.ResponseWriter, r *http.Request) error {
-	ref := scheduleRefOf(r)
-	req := api.RunScheduleRequest{Schedule: ref, For: r.Form.Get("for")}
-	resp, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", req)
-	if err != nil {
-		return refusedError{err, "The job was not started", ref.Path()}
-	}
-	http.Redirect(w, r, jobPath(string(resp.ID)), http.StatusSeeOther)
-	return nil
-}
-
 // changeSchedule returns a handler that applies action to the schedule in the path and shows the result.
 func (h *Handler) changeSchedule(action model.ScheduleAction) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		ref := scheduleRefOf(r)
-		path := ref.Path()
+		path := backOr(r, ref.Path())
 		if err := h.cfg.Actions.ChangeSchedule(r, h.tokenOf(r), ref, action); err != nil {
 			return refusedError{err, "The schedule was not changed", path}
 		}

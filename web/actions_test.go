@@ -29,6 +29,7 @@ type fakeActions struct {
 	tokens  []api.TokenView
 
 	schedule  api.SetScheduleRequest
+	run       api.RunScheduleRequest
 	requestID string // of the last schedule, run or rerun
 }
 
@@ -65,7 +66,7 @@ func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req 
 }
 
 func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, req api.RunScheduleRequest) (api.RunResponse, error) {
-	k.requestID = requestID
+	k.run, k.requestID = req, requestID
 	return api.RunResponse{ID: someApp}, k.record(token, fmt.Sprint("run ", req.Schedule)+req.For+req.From+req.To)
 }
 

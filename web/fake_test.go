@@ -27,6 +27,8 @@ type fakeSource struct {
 	mergeLists    bool // Snapshot lists drivers as jobs
 	account       Account
 	schedules     []api.ScheduleView
+	grid          *api.ChainView // of all schedules; if nil, each is a pipeline without due times
+	plan          api.RunPlan
 	submission    *model.JobSpec // of every job and schedule
 	waiting       []api.Why
 	evicted       []api.JobView // terminated jobs that only the history has
@@ -349,8 +351,26 @@ func (s *fakeSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.Schedule
 	return api.ScheduleView{}, fmt.Errorf("%w: schedule %q", model.ErrNotFound, ref.Name)
 }
 
+func (s *fakeSource) Pipeline(who api.Reader, req api.PipelineRequest) (api.ChainView, error) {
+	v, err := s.Schedule(who, req.Schedule)
+	if err != nil || s.grid == nil {
+		return api.ChainView{User: v.User, Steps: []api.ChainStep{{Name: v.Name, Queue: v.Queue}}}, err
+	}
+	c := *s.grid
+	c.Rows = slices.DeleteFunc(slices.Clone(c.Rows), func(row api.ChainRow) bool { return req.Until != "" && row.Due > req.Until })
+	return c, nil
+}
+
+func (s *fakeSource) PlanRun(context.Context, api.Reader, api.RunScheduleRequest) (api.RunPlan, error) {
+	return s.plan, nil
+}
+
 func visibleSchedule(who api.Reader, v api.ScheduleView) api.ScheduleView {
 	v.Problems = mapped(v.Problems, func(text string) string { return who.Reason(v.Ownership(), text) })
+	if v.Trouble != nil {
+		v.Trouble = new(*v.Trouble)
+		v.Trouble.Reason = who.Reason(v.Ownership(), v.Trouble.Reason)
+	}
 	v.Runs = mapped(v.Runs, func(run api.RunView) api.RunView {
 		run.Reason = who.Reason(v.Ownership(), run.Reason)
 		return run

@@ -131,18 +131,20 @@ func (h *Handler) withSnapshot(f snapshotFunc) handlerFunc {
 // registerPages adds the web UI.
 func (h *Handler) registerPages() {
 	for pattern, f := range map[string]snapshotFunc{
-		"GET /{$}":               h.overview,
-		"GET /banner":            h.banner,
-		"GET /jobs":              h.jobs,
-		"GET /jobs/{id}":         h.job,
-		"GET /app/{$}":           h.sparkAppPage,
-		"GET /schedules":         h.schedules,
-		"GET " + schedulePattern: h.schedule,
-		"GET /workers":           h.workers,
-		"GET /workers/{id}":      h.worker,
-		"GET /queues":            h.queues,
-		"GET /usage":             h.usage,
-		"GET /masters":           h.masters,
+		"GET /{$}":                        h.overview,
+		"GET /banner":                     h.banner,
+		"GET /jobs":                       h.jobs,
+		"GET /jobs/{id}":                  h.job,
+		"GET /app/{$}":                    h.sparkAppPage,
+		"GET /schedules":                  h.schedules,
+		"GET " + schedulePattern:          h.schedule,
+		"GET " + pipelinePattern:          h.pipeline,
+		"GET " + pipelinePattern + "/run": h.runDialog,
+		"GET /workers":                    h.workers,
+		"GET /workers/{id}":               h.worker,
+		"GET /queues":                     h.queues,
+		"GET /usage":                      h.usage,
+		"GET /masters":                    h.masters,
 	} {
 		h.mux.Handle(pattern, h.admit(h.bounded(h.withSnapshot(f))))
 	}

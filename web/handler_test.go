@@ -43,7 +43,7 @@ func TestMastersPage_HasRaftAndNoOtherPageDoes(t *testing.T) {
 func everyPage() []string {
 	return []string{
 		"/", "/jobs", "/jobs?state=all", "/jobs/" + someApp, "/jobs/" + someDriver, endedApp, "/jobs/" + someApp + "/search?q=line",
-		someLog, someLog + "/search?q=line", "/schedules", nightlyPath, "/workers", "/workers/worker-1111111111", "/queues", "/usage",
+		someLog, someLog + "/search?q=line", "/schedules", nightlyPath, "/pipelines/ada/calm", "/workers", "/workers/worker-1111111111", "/queues", "/usage",
 		"/masters", "/secrets", "/users",
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
@@ -26,8 +27,11 @@ type jobBody struct {
 	// RerunQuestion asks to confirm a rerun. It is empty unless the viewer may start one.
 	RerunQuestion string
 	SchedulePath  string // empty unless the job has a schedule
-	Replaced      []replacedJob
-	Submission    *api.SubmissionView // nil unless the viewer may read it
+	// CellPath leads to the job's due time in the grid, and RepairPath to the dialog that runs the schedule's current
+	// code for it. Each is empty if it does not apply.
+	CellPath, RepairPath string
+	Replaced             []replacedJob
+	Submission           *api.SubmissionView // nil unless the viewer may read it
 	// UI is the application whose Spark UI the page links to. SparkPath is set on /app/?appId=.
 	UI        api.JobView
 	SparkPath bool
@@ -84,14 +88,12 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		b.RerunQuestion = b.rerunQuestion(s)
 	}
 	if job.Scheduled {
-		b.SchedulePath = schedulePath(h.cfg.Source.ScheduleOwner(job.ID), job.Name)
+		h.addSchedule(readerOf(r), &b)
 	}
 	for _, old := range job.Replaces {
 		b.Replaced = append(b.Replaced, replacedJob{ID: old, Recorded: h.isRecorded(r, old)})
 	}
-	if tail, ok := logTailOf(job); ok {
-		b.Tail = &tail
-	}
+	b.Tail = tailOrNil(job)
 	b.Unrecorded = h.unrecordedOf(readerOf(r), job)
 	if b.Unrecorded.Blamed != nil && b.Tail != nil && job.Driver == nil {
 		b.Tail.Process = *b.Unrecorded.Blamed
@@ -108,6 +110,37 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		b.addDriver(readerOf(r), s, q.values.Has("attempts"))
 	}
 	return b, nil
+}
+
+// addSchedule adds what a job's page says about the job's schedule.
+func (h *Handler) addSchedule(who api.Reader, b *jobBody) {
+	job := b.App
+	ref := api.ScheduleRef{User: h.cfg.Source.ScheduleOwner(job.ID), Name: job.Name}
+	b.SchedulePath = ref.Path()
+	v, err := h.cfg.Source.Schedule(who, ref)
+	if err != nil { // it has just been deleted
+		return
+	}
+	if b.RerunQuestion != "" {
+		b.RerunQuestion += " This repeats the code and settings of this job, even if the schedule has newer ones."
+	}
+	due := job.ScheduledTime
+	if v.Daily {
+		due = reformat(due, time.DateOnly)
+	}
+	if i := slices.IndexFunc(v.Runs, func(run api.RunView) bool { return run.ID == job.ID }); i >= 0 {
+		due = v.Runs[i].Due // empty for a run by hand
+	}
+	if due == "" {
+		return
+	}
+	b.CellPath = cellPath(v.User, v.Name, due)
+	if job.Terminal && who.MayRun(v.Ownership()) {
+		b.RepairPath = dialogPath(v.User, v.Name, url.Values{"for": {due}})
+	}
+	if b.RerunQuestion != "" && len(v.Chain.Later(v.Name)) > 0 {
+		b.RerunQuestion += " If it succeeds, the later steps run again for " + dueLabel(due) + "."
+	}
 }
 
 // rerunQuestion says what a rerun does to the owner's active jobs with the same name.

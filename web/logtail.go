@@ -37,6 +37,14 @@ func logTailOf(job api.JobView) (logTail, bool) {
 	return logTail{Process: e, Whose: whose, DriverElsewhere: hasDriver}, ok
 }
 
+// tailOrNil is logTailOf for a template.
+func tailOrNil(job api.JobView) *logTail {
+	if tail, ok := logTailOf(job); ok {
+		return &tail
+	}
+	return nil
+}
+
 // tailedExecutor prefers the oldest running executor, so that the choice is stable. Without one, or in a crash
 // loop, it prefers the latest failure, unless the job has recovered from it.
 func tailedExecutor(job api.JobView) (api.ExecutorView, bool) {

@@ -105,7 +105,7 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
 		"overview", "jobs", "job", "log", "search", "schedules", "schedule", "workers", "worker", "queues", "usage",
-		"masters", "secrets", "users", "error", "banner", "login", "signin", "self",
+		"masters", "secrets", "users", "error", "banner", "login", "signin", "self", "pipeline", "run",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
@@ -184,12 +184,18 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"workernote":    workerNote,
 
 		"duedate":    dueDate,
-		"dueinzone":  dueInZone,
+		"dueclock":   dueClock,
+		"duelabel":   dueLabel,
+		"shortdue":   shortDue,
+		"duerange":   dueRange,
+		"cellpath":   cellPath,
+		"look":       lookOf,
 		"duein":      dueIn,
 		"submission": submissionFields,
 		"runmark":    runMark,
 		"runsummary": runSummary,
 
+		"join":    func(names []string) string { return strings.Join(names, ", ") },
 		"pathseg": url.PathEscape,
 		"ended":   exitStatus,
 		"dict":    dict,

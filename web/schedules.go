@@ -6,10 +6,10 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -20,22 +20,16 @@ func scheduleRefOf(r *http.Request) api.ScheduleRef {
 	return api.ScheduleRefOfSegments(r.PathValue("user"), r.PathValue("name"))
 }
 
-// scheduleRow is a schedule with what the pages derive from its runs.
+// scheduleRow is a schedule with what the pages derive from it.
 type scheduleRow struct {
 	api.ScheduleView
-	// Last is the latest entry that is a result: not an active run, an extra run or a pause.
-	// It and Active may be zero.
-	Last, Active api.RunView
+	Active api.RunView // zero if no run is active
 }
 
 func scheduleRowOf(v api.ScheduleView) scheduleRow {
 	row := scheduleRow{ScheduleView: v}
-	for _, run := range slices.Backward(v.Runs) {
-		if run.State == model.RunActive {
-			row.Active = run
-		} else if run.State != model.RunPaused && !run.Extra {
-			row.Last = run
-		}
+	if i := slices.IndexFunc(v.Runs, func(run api.RunView) bool { return run.State == model.RunActive }); i >= 0 {
+		row.Active = v.Runs[i]
 	}
 	return row
 }
@@ -43,8 +37,11 @@ func scheduleRowOf(v api.ScheduleView) scheduleRow {
 // Path returns the path of the schedule's page.
 func (s scheduleRow) Path() string { return schedulePath(s.User, s.Name) }
 
-// StepPath returns the path of the page of another step of the schedule's chain.
+// StepPath returns the path of the page of another step of the schedule's pipeline.
 func (s scheduleRow) StepPath(name string) string { return schedulePath(s.User, name) }
+
+// GridPath returns the path of the page of the schedule's pipeline.
+func (s scheduleRow) GridPath() string { return pipelinePath(s.User, s.Name) }
 
 // NextAt returns the next due time, or "" if there is none.
 func (s scheduleRow) NextAt() string {
@@ -54,62 +51,17 @@ func (s scheduleRow) NextAt() string {
 	return s.Next[0]
 }
 
-// Troubled reports whether the overview lists the schedule as failing, or its next run could not start.
-func (s scheduleRow) Troubled() bool {
-	return len(attention.FailingSchedules([]api.ScheduleView{s.ScheduleView})) > 0
-}
-
 // OldestFirst returns the runs in the order of a chart, without the extra ones.
 func (s scheduleRow) OldestFirst() []api.RunView {
 	return slices.DeleteFunc(newestFirst(s.Runs), func(run api.RunView) bool { return run.Extra })
-}
-
-type schedulesBody struct {
-	Table    table[scheduleRow]
-	States   []string
-	Troubled int
-}
-
-// schedules lists the schedules, those that need attention first.
-func (h *Handler) schedules(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	q := readQuery(r, "user")
-	var troubled, others []scheduleRow
-	for _, v := range h.cfg.Source.AllSchedules(readerOf(r), q.User()) {
-		if row := scheduleRowOf(v); row.Troubled() {
-			troubled = append(troubled, row)
-		} else {
-			others = append(others, row)
-		}
-	}
-	body := schedulesBody{Table: schedulePage(slices.Concat(troubled, others), q), Troubled: len(troubled)}
-	body.States = append(texts([]model.JobState{model.JobFinished, model.JobFailed, model.JobKilled, model.JobUnknown}),
-		string(model.RunSkipped), string(model.RunMissed))
-	h.render(w, r, http.StatusOK, "schedules", frame{Title: "Schedules", Nav: "schedules", Snap: s, Body: body})
-	return nil
-}
-
-func schedulePage(list []scheduleRow, q query) table[scheduleRow] {
-	type S = scheduleRow
-	return page(
-		list, q,
-		func(s *S) string { return string(s.Last.State) },
-		func(s *S) []string {
-			return append([]string{s.Name, s.User, s.Queue, s.Cron, s.After, s.TimeZone, s.Notify, s.Last.Reason},
-				s.Problems...)
-		},
-		map[string]func(a, b *S) int{
-			"name":  func(a, b *S) int { return cmp.Compare(a.Name, b.Name) },
-			"user":  func(a, b *S) int { return cmp.Compare(a.User, b.User) },
-			"state": func(a, b *S) int { return cmp.Compare(a.Last.State, b.Last.State) },
-			"next":  func(a, b *S) int { return cmp.Compare(dueUnix(a.NextAt()), dueUnix(b.NextAt())) },
-		},
-	)
 }
 
 // scheduleBody is a schedule's page.
 type scheduleBody struct {
 	scheduleRow
 	MayRun, MayDelete bool
+	Pipeline          api.ChainView // with a single due time
+	Notices           notices
 	Rows              []runRow // the latest first
 	// LongestMs is the duration of a bar of full height. Finished counts the successes among the runs that have
 	// Ended, and MedianMs is their median duration.
@@ -140,6 +92,10 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	}
 	b := scheduleBody{scheduleRow: scheduleRowOf(v), MayRun: readerOf(r).MayRun(v.Ownership())}
 	b.MayDelete = readerOf(r).MayStart(v.Ownership())
+	// If this master cannot compute the due times, the page says so among the schedule's problems.
+	b.Pipeline, _ = h.cfg.Source.Pipeline(readerOf(r), api.PipelineRequest{Schedule: scheduleRefOf(r), Rows: 1})
+	b.Pipeline.User = v.User
+	b.Notices = noticesOf(readerOf(r), b.Pipeline, []api.ScheduleView{v}, b.Path())
 	b.Submission = h.shownSubmission(r, v.Ownership(), api.SubmissionRequest{
 		Schedule: api.ScheduleRef{User: v.User, Name: v.Name},
 	})
@@ -168,6 +124,19 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	}
 	h.render(w, r, http.StatusOK, "schedule", frame{Title: v.Name, Nav: "schedules", Snap: s, Body: b})
 	return nil
+}
+
+// PauseQuestion asks to confirm a pause.
+func (b scheduleBody) PauseQuestion() string { return pauseQuestion(b.scheduleRow, b.Pipeline) }
+
+// Successors names the steps that run directly after the schedule.
+func (b scheduleBody) Successors() (names []string) {
+	for _, step := range b.Pipeline.Steps {
+		if slices.Contains(step.Predecessors, b.Name) {
+			names = append(names, step.Name)
+		}
+	}
+	return names
 }
 
 // Bars returns the rows in the order of the chart.
@@ -207,23 +176,41 @@ func runSummary(run api.RunView) string {
 	return text
 }
 
-// dueDate formats a due time in UTC, like every other time, but with its day of the week. It returns "" if at is empty.
-func dueDate(at string) string {
+// reformat formats a timestamp in its own time zone. It returns "" unless at is in RFC 3339.
+func reformat(at, layout string) string {
 	t, err := time.Parse(time.RFC3339, at)
 	if err != nil {
 		return ""
 	}
-	return t.UTC().Format("Mon 2006-01-02 15:04 UTC")
+	return t.Format(layout)
 }
 
-// dueInZone formats a due time as the cron expression means it, with the name of the schedule's zone or, if that is
-// empty, its offset. It returns "" if that would only repeat dueDate.
-func dueInZone(at, zone string) string {
-	t, err := time.Parse(time.RFC3339, at)
-	if _, offset := t.Zone(); err != nil || offset == 0 {
-		return ""
+// dueClock formats a due time as the schedule's own clock shows it, because in UTC it may fall on another date than
+// the one that the job and every command use. It returns "" if at is empty.
+func dueClock(at string) string { return reformat(at, "Mon 2006-01-02 15:04") }
+
+// dueDate is dueClock with the offset of the schedule's zone.
+func dueDate(at string) string {
+	return strings.TrimSuffix(reformat(at, "Mon 2006-01-02 15:04 UTC-07:00"), "+00:00")
+}
+
+// dueLabel formats the label of a due time, which is a date or a timestamp.
+func dueLabel(due string) string {
+	if day, err := time.Parse(time.DateOnly, due); err == nil {
+		return day.Format("Mon 2006-01-02")
 	}
-	return t.Format("Mon 15:04 ") + cmp.Or(zone, "UTC"+t.Format("-07:00"))
+	return cmp.Or(dueDate(due), due)
+}
+
+// shortDue is dueLabel for where room is scarce.
+func shortDue(due string) string { return cmp.Or(reformat(due, "2006-01-02 15:04"), due) }
+
+// dueRange formats the labels of the first and the last of some due times.
+func dueRange(from, to string) string {
+	if from == to {
+		return dueLabel(from)
+	}
+	return shortDue(from) + " to " + shortDue(to)
 }
 
 // dueUnix returns a due time in seconds since 1970. A missing one is later than all others.

@@ -31,6 +31,7 @@ func scheduleFake() *fakeSource {
 			Name: "etl/nightly", User: "ada", Queue: "batch", Kind: model.KindSpark, DeployMode: api.DeployCluster,
 			Cron: "0 2 * * *", TimeZone: "Europe/Berlin", Notify: "data",
 			Next:     []string{"2026-12-01T02:00:00+01:00", "2026-12-02T02:00:00+01:00", "2026-12-03T02:00:00+01:00"},
+			Trouble:  &api.DueView{ID: doneApp, State: "FAILED", Reason: "no such table", ByHand: true},
 			Problems: []string{`secret "db" does not exist`},
 			Runs: []api.RunView{
 				{ID: doneApp, State: "FAILED", Reason: "no such table", StartedAt: started, ElapsedMs: 150_000, SubmittedAt: started},
@@ -86,7 +87,7 @@ func TestSchedules_List(t *testing.T) {
 	h := handlerOf(scheduleFake())
 	page := get(t, h, "/schedules")
 	wants(t, page, `href="/schedules" aria-current`, "1 schedule needs attention", `pill warn">cannot start`, "does not exist", "Europe/Berlin",
-		"Tue 2026-12-01 01:00 UTC", "(Tue 02:00 Europe/Berlin)", "in 13 h 0 min", ">paused<", "MISSED, 2 due times")
+		`>Tue 2026-12-01 02:00 <span class="zone">Europe/Berlin`, "in 13 h 0 min", ">paused<", "MISSED, 2 due times")
 	for target, want := range map[string]string{
 		"/schedules": "etl/nightly calm idle", "/schedules?sort=next": "calm etl/nightly idle", "/schedules?user=bob": "idle",
 		"/schedules?state=failed": "etl/nightly", "/schedules?q=berlin": "etl/nightly", "/schedules?q=nothing": "",
@@ -119,7 +120,7 @@ func TestSchedules_FailureIsOnTheFirstPageOfMany(t *testing.T) {
 func TestSchedule_Page(t *testing.T) {
 	s := scheduleFake()
 	page := get(t, handlerOf(s), nightlyPath)
-	wants(t, page, "1 of 2 succeeded", "Thu 2026-12-03 01:00 UTC", "(Thu 02:00 Europe/Berlin)",
+	wants(t, page, "1 of 2 succeeded", `>Thu 2026-12-03 02:00 <span class="zone">Europe/Berlin`,
 		"does not exist", "no such table", "started by a user",
 		"2 due times, until Fri 2026-11-27", "no longer in the history", `<tr id="`+expiredApp, "<strong>data</strong>", "--private-flag",
 		nightlyPath+`/run"`, nightlyPath+`/pause"`, nightlyPath+`/delete" data-confirm=`)
@@ -136,7 +137,7 @@ func TestSchedule_Page(t *testing.T) {
 	wants(t, get(t, handlerOf(s), "/schedules/ada/calm"), "No runs yet")
 	wants(t, get(t, handlerOf(s), "/schedules/bob/idle"), "/resume")
 	s.schedules[0].Runs = []api.RunView{{ID: someApp, State: model.RunActive}}
-	wants(t, get(t, handlerOf(s), "/schedules/ada/calm"), "<button disabled>Run now", "A run is active")
+	wants(t, get(t, handlerOf(s), "/schedules/ada/calm"), " disabled>Run now", "A run is active")
 }
 
 func TestSchedules_OthersSeeNoReasonSubmissionOrButton(t *testing.T) {
@@ -289,19 +290,4 @@ func TestSetSchedule_WarnsLikeTheCLI(t *testing.T) {
 	w := request(h, http.MethodPost, "/v1/schedules", body(`{"cron": "*/90 * * * *",
 		"job": {"name": "n", "command": ["true"], "max_runtime": "90m"}}`))
 	wants(t, w.Header().Get("Hearth-Warning"), "every 90 minutes", "skip the next one")
-}
-
-func TestSchedule_GridOfAChain(t *testing.T) {
-	t.Parallel()
-	s := scheduleFake()
-	v := &s.schedules[0]
-	v.Chain = &api.ChainView{
-		Steps: []api.ChainStep{{Name: v.Name}, {Name: "<check>", After: v.Name}, {Name: "publish", After: "<check>", Paused: true}},
-		Rows: []api.ChainRow{{DueAt: "2026-11-30T02:00:00Z", Cells: []api.ChainCell{
-			{State: model.RunState(model.JobFailed), ID: someApp}, {State: model.RunSkipped}, {},
-		}}},
-	}
-	check := schedulePath(v.User, "<check>")
-	inOrder(t, get(t, handlerOf(s), schedulePath(v.User, v.Name)), "<h2>Chain", `aria-current="page"`, "&lt;check&gt;</a>", "<small>paused",
-		`href="/jobs/`+someApp+`"`, "FAILED", `data-label="&lt;check&gt;"><a href="`+check+`"`, "SKIPPED", `data-label="publish"><span class="dim">–`)
 }

@@ -43,6 +43,11 @@ type Source interface {
 	Schedules(who api.Reader, req api.SchedulesRequest) (api.SchedulesView, error)
 	// Schedule describes one schedule with all of its recorded runs. The error wraps model.ErrNotFound.
 	Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleView, error)
+	// Pipeline returns some due times of all steps of the pipeline that a schedule is part of. It has at least one
+	// step. The error wraps model.ErrNotFound or model.ErrInvalid.
+	Pipeline(who api.Reader, req api.PipelineRequest) (api.ChainView, error)
+	// PlanRun says what a request would run, or why it would be refused. It checks no access.
+	PlanRun(ctx context.Context, who api.Reader, req api.RunScheduleRequest) (api.RunPlan, error)
 	// ScheduleOwner returns the user of the schedule that a job has if api.JobView.Scheduled is set. Without
 	// authentication, that can differ from the job's user. id is a full ID.
 	ScheduleOwner(id model.JobID) string

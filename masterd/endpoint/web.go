@@ -209,6 +209,18 @@ func (s *WebSource) Schedule(who api.Reader, ref api.ScheduleRef) (api.ScheduleV
 	return s.Views.Schedule(who, withWebUser(who, ref))
 }
 
+// Pipeline returns the grid of a schedule's pipeline.
+func (s *WebSource) Pipeline(who api.Reader, req api.PipelineRequest) (api.ChainView, error) {
+	req.Schedule = withWebUser(who, req.Schedule)
+	return s.Views.Pipeline(who, req)
+}
+
+// PlanRun says what a request would run.
+func (s *WebSource) PlanRun(ctx context.Context, who api.Reader, req api.RunScheduleRequest) (api.RunPlan, error) {
+	req.Schedule = withWebUser(who, req.Schedule)
+	return s.Views.PlanRun(ctx, who, req)
+}
+
 // withWebUser makes a reference to the caller's schedule select the one that WebActions would change.
 func withWebUser(who api.Reader, ref api.ScheduleRef) api.ScheduleRef {
 	ref.User = cmp.Or(ref.User, who.Principal, auth.WebPrincipal)

@@ -75,6 +75,8 @@ func webEntries() []entry {
 		{name: "GET /logs/{job}/{executor}/{stream}/search", kind: findsNothing, request: app},
 		{name: "GET /schedules", kind: lists, request: allRows},
 		{name: "GET /schedules/{user}/{name}", kind: reads, request: schedule},
+		{name: "GET /pipelines/{user}/{name}", kind: lists, request: schedule},
+		{name: "GET /pipelines/{user}/{name}/run", kind: findsNothing, request: schedule},
 		{name: "GET /queues", kind: lists, request: plain},
 		{name: "GET /logs/{job}/{executor}/{stream}", kind: findsNothing, request: app},
 		{name: "GET /proxy/{id}/{path...}", kind: findsNothing, request: app},

@@ -366,7 +366,8 @@ func wantQuiet(t *testing.T, b *browser.Browser, site string) {
 		t.Errorf("the console has errors:\n%s", strings.Join(errors, "\n"))
 	}
 	for _, address := range requests {
-		if !strings.HasPrefix(address, site+"/") {
+		isIcon := strings.HasPrefix(address, "data:image/svg+xml") // Chromium's own, in a date field
+		if !strings.HasPrefix(address, site+"/") && !isIcon {
 			t.Errorf("unexpected request to %s", address)
 		}
 	}

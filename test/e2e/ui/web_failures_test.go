@@ -152,27 +152,3 @@ func TestWeb_LongNamesFit(t *testing.T) {
 		fits(t, b, "long-"+shot)
 	}
 }
-
-func TestWeb_ChainGrid(t *testing.T) {
-	testtier.Long(t)
-	b, c, _, site := operatorSite(t, 4)
-	step := func(name, flag, value, script string) {
-		t.Helper()
-		c.Run(t, "submit", "--name", name, flag, value, "--memory", "64m", "--", "sh", "-c", script).WantCode(t, 0)
-	}
-	step("ingest", "--schedule", "0 2 1 1 *", "true")
-	step("transform-orders", "--after", "ingest", `case $HEARTH_SCHEDULED_TIME in 2025*) echo no such table >&2; exit 1; esac`)
-	step("check", "--after", "transform-orders", "true")
-	step("publish", "--after", "check", "true")
-	c.Run(t, "schedule", "run", "ingest", "--from", "2024-01-01", "--to", "2025-01-01")
-	b.Open(t, site+"/schedules?q=transform-orders&sort=-name", "td.name a")
-	b.Follow(t, "td.name a", ".chain")
-	b.Until(t, "the grid has both due times", `[...document.querySelectorAll(".chain .pill")].map((e) => e.textContent).join() ===
-		"FINISHED,FAILED,SKIPPED,SKIPPED,FINISHED,FINISHED,FINISHED,FINISHED"`)
-	wantTrue(t, b, "a step's predecessor has its own line", `getComputedStyle(document.querySelector(".chain th small")).display === "block"`)
-	fits(t, b, "chain")
-	browser.Eval[bool](t, b, `document.querySelector('form:has([name="for"]) button').focus(); true`)
-	b.Enter(t, ".about")
-	shows(t, b, ".about", "This run is for the due time Wed 2025-01-01")
-	wantQuiet(t, b, site)
-}
