@@ -103,11 +103,14 @@ func (h *Handler) auditRefusal(r *http.Request, action, object string, refusal e
 
 // loginError returns the message for the login form. It is empty if no credential was presented.
 func (h *Handler) loginError(r *http.Request, err error) string {
+	_, hasBearer := bearerOf(r)
+	hasCookie := len(r.CookiesNamed(cookieName(r))) > 0
 	switch {
+	case hasCookie && !hasBearer && errors.Is(err, model.ErrUnauthenticated):
+		return "your session has expired, its token has expired or was revoked, or your address has changed: " +
+			"log in again"
 	case h.tokenOf(r) != "":
 		return err.Error()
-	case len(r.CookiesNamed(cookieName(r))) > 0:
-		return "your session has expired, its token was revoked, or your address has changed: log in again"
 	}
 	return ""
 }
@@ -141,7 +144,8 @@ func (h *Handler) loginForm(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "/", http.StatusSeeOther)
 		return
 	}
-	h.render(w, r, http.StatusOK, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: "/"}})
+	body := loginBody{Next: localRedirect(r.URL.Query().Get("next"))}
+	h.render(w, r, http.StatusOK, "login", frame{Title: "Log in", Bare: true, Body: body})
 }
 
 // login validates a token and opens a session.

@@ -198,3 +198,17 @@ func TestSession_Expires(t *testing.T) {
 		wants(t, request(h, http.MethodGet, "/jobs", cookie).Body.String(), `name="token"`, "your session has expired")
 	})
 }
+
+// expiredGate still has the session key of its token, as a master has until the leader removes an expired token.
+type expiredGate struct{ tokenGate }
+
+func (g expiredGate) Admit(r *http.Request, _ string) (api.Reader, error) {
+	return g.tokenGate.Admit(r, "expired")
+}
+
+func TestSession_ExpiredTokenGetsAPlainSentence(t *testing.T) {
+	h := handlerOf(newFake(), func(c *Config) { c.Gate = expiredGate{} })
+	page := request(h, http.MethodGet, "/jobs", session(logIn(t))).Body.String()
+	wants(t, page, "its token has expired")
+	lacks(t, page, "unauthenticated")
+}
