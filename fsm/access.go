@@ -126,6 +126,18 @@ func (t *tx) revokeToken(c *replogv1.Command, p *replogv1.RevokeToken) Result {
 	return Result{}
 }
 
+// endSessions invalidates the session cookies of the caller's token. Applied twice, it only ends them again.
+func (t *tx) endSessions(c *replogv1.Command) Result {
+	tok, _ := t.tokens.edit([]byte(c.GetCredential()))
+	if tok == nil {
+		return reject(model.RejectUnknownToken, "only a caller with a token has browser sessions")
+	}
+	tok.Logouts++
+	tok.ChangeIndex = t.index
+	t.changed(Change{Kind: ChangeToken, Token: tok.ID})
+	return Result{}
+}
+
 // checkNotRevoked rejects a change of access whose token was revoked after a master had authenticated the request.
 // A client can delay the body of a request, and could otherwise undo the cleanup that follows a revocation.
 func (t *tx) checkNotRevoked(c *replogv1.Command) Result {

@@ -281,3 +281,23 @@ func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
 	}
 	w.must(as(killJob(w.must(as(regApp(taskSpec()), "ann", "")).Job), "ann", "token-1"))
 }
+
+func TestEndSessions_ChangesOnlyTheCallersToken(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(createToken("ann", model.RoleViewer, 0))
+	w.must(createToken("bob", model.RoleViewer, 0))
+	for level := uint32(FeatureLevel2); level <= FeatureLevel4; level++ {
+		w.rejected(endSessions("ann"), model.RejectFeatureLevel)
+		w.must(raiseLevel(level))
+	}
+	w.rejected(endSessions("eve"), model.RejectUnknownToken)
+	for range 2 {
+		w.must(withID(endSessions("ann"), "request", 0))
+	}
+	ann, _ := w.token("ann")
+	bob, _ := w.token("bob")
+	if ann.Logouts != 1 || bob.Logouts != 0 {
+		t.Errorf("ann has %d logouts and bob %d, want 1 and 0", ann.Logouts, bob.Logouts)
+	}
+}

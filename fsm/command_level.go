@@ -38,6 +38,9 @@ func minLevel(c *replogv1.Command) uint32 {
 	if needsDueRecords(c) {
 		return FeatureLevel4
 	}
+	if c.GetEndSessions() != nil {
+		return FeatureLevel4
+	}
 	if needsLevel3(c) {
 		return FeatureLevel3
 	}

@@ -139,7 +139,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"checkpoint":      25,
 		"register_worker": 30, "leave_worker": 31, "mark_worker": 32, "exclude_worker": 33,
 		"submit_job": 40, "finish_app": 41, "kill_job": 42, "set_targets": 43, "note_app": 44,
-		"create_token": 45, "revoke_token": 46, "record_audit": 47, "remove_user": 48,
+		"create_token": 45, "revoke_token": 46, "record_audit": 47, "remove_user": 48, "end_sessions": 49,
 		"set_secret": 80, "delete_secrets": 81, "sign_in": 85, "link_user": 86,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "expire_jobs": 55, "preempt": 56,
@@ -245,6 +245,7 @@ func samples() map[string]*replogv1.Command {
 	out["check_named_job"] = checkNamedJob("copies", 1, 2)
 	out["check_named_job"].GetCheckNamedJob().Blocked = "no worker is large enough"
 	out["raise_feature_level"] = raiseLevel(2)
+	out["end_sessions"] = endSessions("ann")
 	out["checkpoint"] = checkpoint(3)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)

@@ -271,6 +271,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.createToken(c, k.CreateToken)
 	case *replogv1.Command_RevokeToken:
 		return t.revokeToken(c, k.RevokeToken)
+	case *replogv1.Command_EndSessions:
+		return t.endSessions(c)
 	case *replogv1.Command_RemoveUser:
 		return t.removeUser(c, k.RemoveUser)
 	case *replogv1.Command_SignIn:

@@ -166,6 +166,7 @@ func appendLine(log []byte, c *replogv1.Command) []byte {
 func scriptedLog(t *testing.T) (log []byte) {
 	for _, script := range []func(*world){
 		scriptPreemption, scriptOperations, scriptGang, scriptReservation, scriptSchedule, scriptSignOn, scriptLevel2Jobs, scriptChain,
+		scriptLogOut,
 	} {
 		w := newWorld(t)
 		w.log = &log
@@ -173,6 +174,14 @@ func scriptedLog(t *testing.T) (log []byte) {
 		log = append(log, '\n')
 	}
 	return log
+}
+
+func scriptLogOut(w *world) {
+	for level := uint32(FeatureLevel2); level <= FeatureLevel4; level++ {
+		w.must(raiseLevel(level))
+	}
+	w.must(createToken("ann", model.RoleViewer, 0))
+	w.must(endSessions("ann"))
 }
 
 func scriptSignOn(w *world) {

@@ -345,6 +345,9 @@ func (g gen) rare() *replogv1.Command {
 	}
 	switch g.num("rare", 0, 11) {
 	case 7:
+		if g.num("log out", 0, 3) == 3 {
+			return endSessions(g.pick("holder", "ann", "bob"))
+		}
 		return createToken(g.pick("holder", "ann", "bob", "master"),
 			rapid.SampledFrom(append(model.Roles(), "king")).Draw(g.rt, "role"), int64(g.num("life", 0, 2)*5000))
 	case 8:

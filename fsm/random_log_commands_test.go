@@ -36,6 +36,7 @@ func commandKinds() []commandKind {
 
 		{"create_token", 2, (*generator).createToken},
 		{"revoke_token", 1, (*generator).revokeToken},
+		{"end_sessions", 1, func(g *generator) string { return g.caller(pick(g, "op", g.user())) + "end_sessions {}" }},
 		{"record_audit", 1, (*generator).recordAudit},
 		{"remove_user", 1, func(g *generator) string {
 			return fmt.Sprintf("remove_user {name: %q}", pick(g, "bob", "eve", "eve", g.person()))

@@ -374,6 +374,11 @@ func revokeToken(hash []byte) *replogv1.Command {
 	return &replogv1.Command{Principal: "root", Kind: &replogv1.Command_RevokeToken{RevokeToken: &replogv1.RevokeToken{Id: string(model.TokenHash(hash).ID())}}}
 }
 
+func endSessions(name string) *replogv1.Command {
+	end := &replogv1.Command_EndSessions{EndSessions: &replogv1.EndSessions{}}
+	return &replogv1.Command{Principal: name, Credential: string(tokenID(name)), Kind: end}
+}
+
 func recordAudit(lines ...*model.AuditLine) *replogv1.Command {
 	p := &replogv1.RecordAudit{}
 	for _, l := range lines {

@@ -144,6 +144,8 @@ type Token struct {
 	ExpiresWall int64 // ms since 1970, for display; 0 = never
 	CreatedWall int64 // ms since 1970, for display
 	CreatedBy   string
+	// Logouts counts how often the token's browser sessions were ended. Their key depends on it.
+	Logouts     uint64
 	ChangeIndex uint64
 }
 

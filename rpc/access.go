@@ -19,6 +19,8 @@ type AccessService interface {
 	CreateToken(ctx context.Context, call CallInfo, req api.CreateTokenRequest) error
 	// RevokeToken invalidates a token. Leader only.
 	RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error
+	// EndSessions ends the browser sessions of the caller's token. Leader only.
+	EndSessions(ctx context.Context, call CallInfo) error
 	// RemoveUser atomically revokes a user's tokens, kills their work, and deletes their secrets and saved
 	// properties. Leader only.
 	RemoveUser(ctx context.Context, call CallInfo, name string) error
@@ -60,6 +62,10 @@ func (s *accessServer) CreateToken(ctx context.Context, in *pb.CreateTokenReques
 
 func (s *accessServer) RevokeToken(ctx context.Context, in *pb.RevokeTokenRequest) (*pb.Empty, error) {
 	return &pb.Empty{}, s.svc.RevokeToken(ctx, callInfo(ctx), model.TokenID(in.GetId()))
+}
+
+func (s *accessServer) EndSessions(ctx context.Context, _ *pb.Empty) (*pb.Empty, error) {
+	return &pb.Empty{}, s.svc.EndSessions(ctx, callInfo(ctx))
 }
 
 func (s *accessServer) RemoveUser(ctx context.Context, in *pb.UserRequest) (*pb.Empty, error) {
@@ -131,6 +137,11 @@ func (c *accessClient) CreateToken(ctx context.Context, call CallInfo, req api.C
 
 func (c *accessClient) RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error {
 	_, err := callWrite(withCall(ctx, call), c.pb.RevokeToken, &pb.RevokeTokenRequest{Id: string(id)})
+	return err
+}
+
+func (c *accessClient) EndSessions(ctx context.Context, call CallInfo) error {
+	_, err := callWrite(withCall(ctx, call), c.pb.EndSessions, &pb.Empty{})
 	return err
 }
 

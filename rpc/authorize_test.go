@@ -98,6 +98,7 @@ Cluster/FinalizeUpgrade      m         o C
 Cluster/TransferLeadership   m         o C
 Access/CreateToken           m         o C
 Access/RevokeToken           m         o C
+Access/EndSessions           m     v s o C
 Access/Tokens                m         o C
 Access/RemoveUser            m         o C
 Access/UnpurgedWorkers       m         o C

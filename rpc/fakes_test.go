@@ -242,6 +242,8 @@ func (f *fakeServices) CreateToken(context.Context, CallInfo, api.CreateTokenReq
 	return nil
 }
 
+func (f *fakeServices) EndSessions(context.Context, CallInfo) error { return nil }
+
 func (f *fakeServices) RevokeToken(context.Context, CallInfo, model.TokenID) error { return nil }
 
 func (f *fakeServices) SignIn(context.Context, CallInfo, wire.SignInRequest) error { return nil }

@@ -140,6 +140,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 
 		pb.Access_CreateToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_RevokeToken_FullMethodName: {route: proposal, rule: operator},
+		pb.Access_EndSessions_FullMethodName: {route: proposal, rule: viewer},
 		pb.Access_Tokens_FullMethodName:      {route: local, rule: operator},
 		pb.Access_SparkSecret_FullMethodName: {route: local, rule: submitter, audit: true},
 		pb.Access_Audit_FullMethodName:       {route: local, rule: operator},

@@ -31,6 +31,8 @@ type Actions interface {
 	// Secrets and Tokens change nothing either. Fewer users may call them than may read the Source.
 	Secrets(r *http.Request, token string, page api.Page) (api.SecretsResponse, error)
 	Tokens(r *http.Request, token string) ([]api.TokenView, error)
+	// EndSessions changes the token's Gate.SessionKey.
+	EndSessions(r *http.Request, token string) error
 	// Drain drains workers with the default deadline.
 	Drain(r *http.Request, token string, workers api.WorkerChoice) error
 	Undrain(r *http.Request, token string, workers api.WorkerChoice) error

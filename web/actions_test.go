@@ -47,6 +47,10 @@ func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.JobSpe
 	return api.SubmitJobResponse{Job: someApp}, k.record(token, "submit")
 }
 
+func (k *fakeActions) EndSessions(_ *http.Request, token string) error {
+	return k.record(token, "end sessions")
+}
+
 func (k *fakeActions) KillJob(_ *http.Request, token string, id model.JobID) error {
 	if model.IsDriver(id) {
 		return k.record(token, "driver "+id)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -187,12 +188,42 @@ func (h *Handler) openSession(w http.ResponseWriter, r *http.Request, token, nex
 	return nil
 }
 
-// logout deletes the session cookie. The token stays valid.
+// logoutTimeout bounds the wait for a leader, because the browser keeps its cookie until it has the response.
+const logoutTimeout = 5 * time.Second
+
+// logout deletes the session cookie, and invalidates any copies of it. That also ends the token's sessions in other
+// browsers. The token stays valid.
 func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
 	c := h.cookie(r, "")
 	c.MaxAge = -1
 	http.SetCookie(w, c)
-	http.Redirect(w, r, "/login", http.StatusSeeOther)
+	err := h.endSessions(r)
+	if err == nil || errors.Is(err, model.ErrUnauthenticated) { // a token that is not valid has no sessions
+		http.Redirect(w, r, "/login", http.StatusSeeOther)
+		return
+	}
+	body := loginBody{Next: "/", Error: "this browser is logged out, but the cluster has not confirmed it, " +
+		"so a copy of its cookie may work until it expires: " + err.Error()}
+	h.render(w, r, http.StatusOK, "login", frame{Title: "Log in", Bare: true, Body: body})
+}
+
+func (h *Handler) endSessions(r *http.Request) error {
+	token, _ := h.session(r)
+	if token == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), logoutTimeout)
+	defer cancel()
+	r, err := h.identify(r.WithContext(ctx))
+	if err != nil {
+		return err
+	}
+	release, err := h.actions.WaitBriefly(ctx, limit.UserFrom(r.Context()), 1)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return h.cfg.Actions.EndSessions(r, token)
 }
 
 // localRedirect returns next if it is a local path, and "/" otherwise, to prevent open redirects.

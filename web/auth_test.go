@@ -157,7 +157,19 @@ func TestSearch_CannotProbeHiddenReasons(t *testing.T) {
 func TestLogout_DeletesCookie(t *testing.T) {
 	h, cookie := guarded(), session(logIn(t))
 	wants(t, request(h, http.MethodGet, "/jobs", cookie).Body.String(), `action="/logout"`, ">ada<")
-	wants(t, request(h, http.MethodPost, "/logout", cookie).Header().Get("Set-Cookie"), plainCookie+"=;", "Max-Age=0")
+	k := &fakeActions{}
+	h.cfg.Actions = k
+	for _, k.err = range []error{nil, model.ErrNoLeader} {
+		w := request(h, http.MethodPost, "/logout", cookie)
+		wants(t, w.Header().Get("Set-Cookie"), plainCookie+"=;", "Max-Age=0")
+		if got := strings.Contains(w.Body.String(), "a copy of its cookie may work"); got != (k.err != nil) {
+			t.Errorf("after the error %v, the page warns: %t", k.err, got)
+		}
+	}
+	request(h, http.MethodPost, "/logout", session("forged"))
+	if got, want := strings.Join(k.calls, ","), "right end sessions,right end sessions"; got != want {
+		t.Errorf("got the calls %q, want %q", got, want)
+	}
 	if w := request(h, http.MethodPost, "/logout", cookie, header("Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
 		t.Errorf("from another site: status %d, want 403", w.Code)
 	}

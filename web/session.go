@@ -19,8 +19,8 @@ import (
 
 // Browsers send a cookie to every port of its host, including those of other users and their jobs. The session cookie
 // is therefore worth little to a thief: only masters can decrypt it, it expires, and it is valid only from the address
-// that logged in, and on loopback only from the same Unix account. Masters store nothing, so each accepts the others'
-// cookies.
+// that logged in, and on loopback only from the same Unix account. Masters store no sessions, so each accepts the
+// others' cookies. A logout changes the key of the token's cookies on all masters.
 //
 // A thief may share even the account, if he can use his victim's SSH tunnel. So forms also need the form key, a random
 // value that the browser has sent with the login. forms.js keeps it in localStorage, which browsers separate by port.

@@ -1014,6 +1014,7 @@ func TokenFromProto(source *v1.Token) *model.Token {
 		modelToken.ExpiresWall = (*source).ExpiresWall
 		modelToken.CreatedWall = (*source).CreatedWall
 		modelToken.CreatedBy = (*source).CreatedBy
+		modelToken.Logouts = (*source).Logouts
 		modelToken.ChangeIndex = (*source).ChangeIndex
 		pModelToken = &modelToken
 	}
@@ -1033,6 +1034,7 @@ func TokenToProto(source *model.Token) *v1.Token {
 		replogv1Token.CreatedWall = (*source).CreatedWall
 		replogv1Token.CreatedBy = (*source).CreatedBy
 		replogv1Token.ChangeIndex = (*source).ChangeIndex
+		replogv1Token.Logouts = (*source).Logouts
 		pReplogv1Token = &replogv1Token
 	}
 	return pReplogv1Token

@@ -44,6 +44,13 @@ func (s *AccessService) RevokeToken(ctx context.Context, call rpc.CallInfo, id m
 	return err
 }
 
+// EndSessions ends the browser sessions of the caller's token.
+func (s *AccessService) EndSessions(ctx context.Context, call rpc.CallInfo) error {
+	end := &replogv1.Command_EndSessions{EndSessions: &replogv1.EndSessions{}}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: end})
+	return err
+}
+
 // RemoveUser commits the removal of a user.
 func (s *AccessService) RemoveUser(ctx context.Context, call rpc.CallInfo, name string) error {
 	remove := &replogv1.Command_RemoveUser{RemoveUser: &replogv1.RemoveUser{Name: name}}

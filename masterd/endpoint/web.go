@@ -349,11 +349,15 @@ func withToken(r *http.Request, token string) *http.Request {
 // Login reports whether the web UI should offer a login form.
 func (g WebGate) Login() bool { return g.Policy.Required }
 
-// SessionKey derives a key from the token's hash, which only masters have.
+// SessionKey derives a key from the token's hash, which only masters have. Each logout changes the key.
 func (g WebGate) SessionKey(id model.TokenID) ([]byte, error) {
 	t, ok := g.Policy.View().TokenByID(id)
 	if !ok {
 		return nil, fmt.Errorf("%w: unknown token", model.ErrUnauthenticated)
 	}
-	return hkdf.Key(sha256.New, t.Hash[:], []byte(g.Policy.SparkKey), "hearth web session", sha256.Size)
+	purpose := "hearth web session"
+	if t.Logouts > 0 { // masters below feature level 4 must derive the same key
+		purpose = fmt.Sprintf("%s %d", purpose, t.Logouts)
+	}
+	return hkdf.Key(sha256.New, t.Hash[:], []byte(g.Policy.SparkKey), purpose, sha256.Size)
 }

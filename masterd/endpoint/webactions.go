@@ -117,6 +117,13 @@ func (k WebActions) Tokens(r *http.Request, token string) (list []api.TokenView,
 	return list, err
 }
 
+// EndSessions ends the browser sessions of the token.
+func (k WebActions) EndSessions(r *http.Request, token string) error {
+	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.EndSessions(ctx, call)
+	})
+}
+
 // Drain drains workers with the default deadline.
 func (k WebActions) Drain(r *http.Request, token string, workers api.WorkerChoice) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {

@@ -118,6 +118,7 @@ func grpcEntries() []entry {
 
 		{name: "Access.SparkSecret", kind: reads, logs: "an audit line", request: empty},
 		{name: "Access.SetSecret", kind: submits, request: func(u *user) any { return &pb.SetSecretRequest{Name: u.c.unique(), Value: []byte("v")} }},
+		{name: "Access.EndSessions", kind: changes, request: empty},
 		{name: "Access.DeleteSecrets", kind: changes, request: func(u *user) any {
 			name := u.c.unique()
 			u.check(u.client.SetSecret(u.c.t.Context(), name, "value"))

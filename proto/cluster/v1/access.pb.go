@@ -1413,10 +1413,11 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v25.hearth.cluster.v1.ProcessSecretsResponse.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xbc\t\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xff\t\n" +
 	"\x06Access\x12N\n" +
 	"\vCreateToken\x12%.hearth.cluster.v1.CreateTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
-	"\vRevokeToken\x12%.hearth.cluster.v1.RevokeTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12E\n" +
+	"\vRevokeToken\x12%.hearth.cluster.v1.RevokeTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12A\n" +
+	"\vEndSessions\x12\x18.hearth.cluster.v1.Empty\x1a\x18.hearth.cluster.v1.Empty\x12E\n" +
 	"\x06Tokens\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.TokensResponse\x12F\n" +
 	"\n" +
 	"RemoveUser\x12\x1e.hearth.cluster.v1.UserRequest\x1a\x18.hearth.cluster.v1.Empty\x12]\n" +
@@ -1480,36 +1481,38 @@ var file_cluster_v1_access_proto_depIdxs = []int32{
 	20, // 5: hearth.cluster.v1.ProcessSecretsResponse.values:type_name -> hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
 	0,  // 6: hearth.cluster.v1.Access.CreateToken:input_type -> hearth.cluster.v1.CreateTokenRequest
 	1,  // 7: hearth.cluster.v1.Access.RevokeToken:input_type -> hearth.cluster.v1.RevokeTokenRequest
-	22, // 8: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
-	2,  // 9: hearth.cluster.v1.Access.RemoveUser:input_type -> hearth.cluster.v1.UserRequest
-	2,  // 10: hearth.cluster.v1.Access.UnpurgedWorkers:input_type -> hearth.cluster.v1.UserRequest
-	3,  // 11: hearth.cluster.v1.Access.SignIn:input_type -> hearth.cluster.v1.SignInRequest
-	4,  // 12: hearth.cluster.v1.Access.LinkUser:input_type -> hearth.cluster.v1.LinkUserRequest
-	22, // 13: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
-	9,  // 14: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
-	12, // 15: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
-	13, // 16: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
-	14, // 17: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
-	23, // 18: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.PageRequest
-	22, // 19: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
-	18, // 20: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
-	22, // 21: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
-	22, // 22: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
-	6,  // 23: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
-	22, // 24: hearth.cluster.v1.Access.RemoveUser:output_type -> hearth.cluster.v1.Empty
-	5,  // 25: hearth.cluster.v1.Access.UnpurgedWorkers:output_type -> hearth.cluster.v1.UnpurgedWorkersResponse
-	22, // 26: hearth.cluster.v1.Access.SignIn:output_type -> hearth.cluster.v1.Empty
-	22, // 27: hearth.cluster.v1.Access.LinkUser:output_type -> hearth.cluster.v1.Empty
-	8,  // 28: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
-	10, // 29: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
-	22, // 30: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
-	22, // 31: hearth.cluster.v1.Access.SetSecret:output_type -> hearth.cluster.v1.Empty
-	22, // 32: hearth.cluster.v1.Access.DeleteSecrets:output_type -> hearth.cluster.v1.Empty
-	15, // 33: hearth.cluster.v1.Access.Secrets:output_type -> hearth.cluster.v1.SecretsResponse
-	17, // 34: hearth.cluster.v1.Access.RekeySecrets:output_type -> hearth.cluster.v1.RekeySecretsResponse
-	19, // 35: hearth.cluster.v1.Access.ProcessSecrets:output_type -> hearth.cluster.v1.ProcessSecretsResponse
-	21, // [21:36] is the sub-list for method output_type
-	6,  // [6:21] is the sub-list for method input_type
+	22, // 8: hearth.cluster.v1.Access.EndSessions:input_type -> hearth.cluster.v1.Empty
+	22, // 9: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
+	2,  // 10: hearth.cluster.v1.Access.RemoveUser:input_type -> hearth.cluster.v1.UserRequest
+	2,  // 11: hearth.cluster.v1.Access.UnpurgedWorkers:input_type -> hearth.cluster.v1.UserRequest
+	3,  // 12: hearth.cluster.v1.Access.SignIn:input_type -> hearth.cluster.v1.SignInRequest
+	4,  // 13: hearth.cluster.v1.Access.LinkUser:input_type -> hearth.cluster.v1.LinkUserRequest
+	22, // 14: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
+	9,  // 15: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
+	12, // 16: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
+	13, // 17: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
+	14, // 18: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
+	23, // 19: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.PageRequest
+	22, // 20: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
+	18, // 21: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
+	22, // 22: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
+	22, // 23: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
+	22, // 24: hearth.cluster.v1.Access.EndSessions:output_type -> hearth.cluster.v1.Empty
+	6,  // 25: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
+	22, // 26: hearth.cluster.v1.Access.RemoveUser:output_type -> hearth.cluster.v1.Empty
+	5,  // 27: hearth.cluster.v1.Access.UnpurgedWorkers:output_type -> hearth.cluster.v1.UnpurgedWorkersResponse
+	22, // 28: hearth.cluster.v1.Access.SignIn:output_type -> hearth.cluster.v1.Empty
+	22, // 29: hearth.cluster.v1.Access.LinkUser:output_type -> hearth.cluster.v1.Empty
+	8,  // 30: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
+	10, // 31: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
+	22, // 32: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
+	22, // 33: hearth.cluster.v1.Access.SetSecret:output_type -> hearth.cluster.v1.Empty
+	22, // 34: hearth.cluster.v1.Access.DeleteSecrets:output_type -> hearth.cluster.v1.Empty
+	15, // 35: hearth.cluster.v1.Access.Secrets:output_type -> hearth.cluster.v1.SecretsResponse
+	17, // 36: hearth.cluster.v1.Access.RekeySecrets:output_type -> hearth.cluster.v1.RekeySecretsResponse
+	19, // 37: hearth.cluster.v1.Access.ProcessSecrets:output_type -> hearth.cluster.v1.ProcessSecretsResponse
+	22, // [22:38] is the sub-list for method output_type
+	6,  // [6:22] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Access_CreateToken_FullMethodName     = "/hearth.cluster.v1.Access/CreateToken"
 	Access_RevokeToken_FullMethodName     = "/hearth.cluster.v1.Access/RevokeToken"
+	Access_EndSessions_FullMethodName     = "/hearth.cluster.v1.Access/EndSessions"
 	Access_Tokens_FullMethodName          = "/hearth.cluster.v1.Access/Tokens"
 	Access_RemoveUser_FullMethodName      = "/hearth.cluster.v1.Access/RemoveUser"
 	Access_UnpurgedWorkers_FullMethodName = "/hearth.cluster.v1.Access/UnpurgedWorkers"
@@ -44,6 +45,8 @@ const (
 type AccessClient interface {
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*Empty, error)
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*Empty, error)
+	// Ends the browser sessions of the caller's token, which stays valid.
+	EndSessions(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error)
 	Tokens(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*TokensResponse, error)
 	// Revokes a user's tokens, kills their work, and deletes their secrets and saved properties.
 	RemoveUser(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*Empty, error)
@@ -91,6 +94,16 @@ func (c *accessClient) RevokeToken(ctx context.Context, in *RevokeTokenRequest, 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Empty)
 	err := c.cc.Invoke(ctx, Access_RevokeToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) EndSessions(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Access_EndSessions_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -233,6 +246,8 @@ func (c *accessClient) ProcessSecrets(ctx context.Context, in *ProcessSecretsReq
 type AccessServer interface {
 	CreateToken(context.Context, *CreateTokenRequest) (*Empty, error)
 	RevokeToken(context.Context, *RevokeTokenRequest) (*Empty, error)
+	// Ends the browser sessions of the caller's token, which stays valid.
+	EndSessions(context.Context, *Empty) (*Empty, error)
 	Tokens(context.Context, *Empty) (*TokensResponse, error)
 	// Revokes a user's tokens, kills their work, and deletes their secrets and saved properties.
 	RemoveUser(context.Context, *UserRequest) (*Empty, error)
@@ -271,6 +286,9 @@ func (UnimplementedAccessServer) CreateToken(context.Context, *CreateTokenReques
 }
 func (UnimplementedAccessServer) RevokeToken(context.Context, *RevokeTokenRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
+}
+func (UnimplementedAccessServer) EndSessions(context.Context, *Empty) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndSessions not implemented")
 }
 func (UnimplementedAccessServer) Tokens(context.Context, *Empty) (*TokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tokens not implemented")
@@ -364,6 +382,24 @@ func _Access_RevokeToken_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AccessServer).RevokeToken(ctx, req.(*RevokeTokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_EndSessions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Empty)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).EndSessions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_EndSessions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).EndSessions(ctx, req.(*Empty))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -616,6 +652,10 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RevokeToken",
 			Handler:    _Access_RevokeToken_Handler,
+		},
+		{
+			MethodName: "EndSessions",
+			Handler:    _Access_EndSessions_Handler,
 		},
 		{
 			MethodName: "Tokens",

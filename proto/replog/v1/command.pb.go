@@ -131,6 +131,7 @@ type Command struct {
 	//	*Command_RevokeToken
 	//	*Command_RecordAudit
 	//	*Command_RemoveUser
+	//	*Command_EndSessions
 	//	*Command_SignIn
 	//	*Command_LinkUser
 	//	*Command_PlaceExecutors
@@ -436,6 +437,15 @@ func (x *Command) GetRemoveUser() *RemoveUser {
 	return nil
 }
 
+func (x *Command) GetEndSessions() *EndSessions {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_EndSessions); ok {
+			return x.EndSessions
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSignIn() *SignIn {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SignIn); ok {
@@ -714,6 +724,10 @@ type Command_RemoveUser struct {
 	RemoveUser *RemoveUser `protobuf:"bytes,48,opt,name=remove_user,json=removeUser,proto3,oneof"`
 }
 
+type Command_EndSessions struct {
+	EndSessions *EndSessions `protobuf:"bytes,49,opt,name=end_sessions,json=endSessions,proto3,oneof"`
+}
+
 type Command_SignIn struct {
 	SignIn *SignIn `protobuf:"bytes,85,opt,name=sign_in,json=signIn,proto3,oneof"`
 }
@@ -839,6 +853,8 @@ func (*Command_RevokeToken) isCommand_Kind() {}
 func (*Command_RecordAudit) isCommand_Kind() {}
 
 func (*Command_RemoveUser) isCommand_Kind() {}
+
+func (*Command_EndSessions) isCommand_Kind() {}
 
 func (*Command_SignIn) isCommand_Kind() {}
 
@@ -2657,6 +2673,43 @@ func (x *RevokeToken) GetId() string {
 	return ""
 }
 
+// Ends the browser sessions of the token that is the command's credential. Feature level 4.
+type EndSessions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndSessions) Reset() {
+	*x = EndSessions{}
+	mi := &file_replog_v1_command_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndSessions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndSessions) ProtoMessage() {}
+
+func (x *EndSessions) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndSessions.ProtoReflect.Descriptor instead.
+func (*EndSessions) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+}
+
 // Records calls that have no command of their own: denied calls and changes outside the replicated
 // state.
 type RecordAudit struct {
@@ -2668,7 +2721,7 @@ type RecordAudit struct {
 
 func (x *RecordAudit) Reset() {
 	*x = RecordAudit{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2680,7 +2733,7 @@ func (x *RecordAudit) String() string {
 func (*RecordAudit) ProtoMessage() {}
 
 func (x *RecordAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2693,7 +2746,7 @@ func (x *RecordAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAudit.ProtoReflect.Descriptor instead.
 func (*RecordAudit) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RecordAudit) GetLines() []*AuditLine {
@@ -2725,7 +2778,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2790,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2803,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetTargets) GetApp() string {
@@ -2842,7 +2895,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2854,7 +2907,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2867,7 +2920,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Activity) GetExecutor() int32 {
@@ -2901,7 +2954,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +2966,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +2979,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -2953,7 +3006,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3018,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3031,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Placement) GetJob() string {
@@ -3054,7 +3107,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3066,7 +3119,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3079,7 +3132,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Preempt) GetClaims() []*Claim {
@@ -3109,7 +3162,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3174,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3187,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Claim) GetClaimant() string {
@@ -3211,7 +3264,7 @@ type Victim struct {
 
 func (x *Victim) Reset() {
 	*x = Victim{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3276,7 @@ func (x *Victim) String() string {
 func (*Victim) ProtoMessage() {}
 
 func (x *Victim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3289,7 @@ func (x *Victim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Victim.ProtoReflect.Descriptor instead.
 func (*Victim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Victim) GetRef() *ExecutorName {
@@ -3273,7 +3326,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3338,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3351,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *KillExecutors) GetJob() string {
@@ -3353,7 +3406,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3418,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3378,7 +3431,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExecutorReport) GetJob() string {
@@ -3503,7 +3556,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3568,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3581,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -3584,7 +3637,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3649,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3662,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -3636,7 +3689,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3701,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3714,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -3683,7 +3736,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3748,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3761,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Expiry) GetJob() string {
@@ -3750,7 +3803,7 @@ type ExpireJobs struct {
 
 func (x *ExpireJobs) Reset() {
 	*x = ExpireJobs{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3762,7 +3815,7 @@ func (x *ExpireJobs) String() string {
 func (*ExpireJobs) ProtoMessage() {}
 
 func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3775,7 +3828,7 @@ func (x *ExpireJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireJobs.ProtoReflect.Descriptor instead.
 func (*ExpireJobs) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExpireJobs) GetJobs() []string {
@@ -3800,7 +3853,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +3865,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +3878,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Result) GetRejection() string {
@@ -3873,7 +3926,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3885,7 +3938,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3898,7 +3951,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -3930,7 +3983,7 @@ type StartUserServer struct {
 
 func (x *StartUserServer) Reset() {
 	*x = StartUserServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3942,7 +3995,7 @@ func (x *StartUserServer) String() string {
 func (*StartUserServer) ProtoMessage() {}
 
 func (x *StartUserServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[47]
+	mi := &file_replog_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3955,7 +4008,7 @@ func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
 func (*StartUserServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StartUserServer) GetSpec() *JobSpec {
@@ -4010,7 +4063,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4075,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[48]
+	mi := &file_replog_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4088,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -4062,7 +4115,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4127,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[49]
+	mi := &file_replog_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4140,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetSchedule) GetSubmission() *JobSpec {
@@ -4154,7 +4207,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +4219,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[50]
+	mi := &file_replog_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +4232,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Times) GetDaily() bool {
@@ -4221,7 +4274,7 @@ type Calendar struct {
 
 func (x *Calendar) Reset() {
 	*x = Calendar{}
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4286,7 @@ func (x *Calendar) String() string {
 func (*Calendar) ProtoMessage() {}
 
 func (x *Calendar) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[51]
+	mi := &file_replog_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4299,7 @@ func (x *Calendar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
 func (*Calendar) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Calendar) GetCron() string {
@@ -4282,7 +4335,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4347,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[52]
+	mi := &file_replog_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4360,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ChangeSchedule) GetKey() *JobKey {
@@ -4356,7 +4409,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4368,7 +4421,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[53]
+	mi := &file_replog_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4381,7 +4434,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RunSchedule) GetKey() *JobKey {
@@ -4482,7 +4535,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_replog_v1_command_proto_msgTypes[54]
+	mi := &file_replog_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +4547,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[54]
+	mi := &file_replog_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +4560,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Waiting) GetWall() int64 {
@@ -4560,7 +4613,7 @@ type BackfillRange struct {
 
 func (x *BackfillRange) Reset() {
 	*x = BackfillRange{}
-	mi := &file_replog_v1_command_proto_msgTypes[55]
+	mi := &file_replog_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4625,7 @@ func (x *BackfillRange) String() string {
 func (*BackfillRange) ProtoMessage() {}
 
 func (x *BackfillRange) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[55]
+	mi := &file_replog_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4638,7 @@ func (x *BackfillRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillRange.ProtoReflect.Descriptor instead.
 func (*BackfillRange) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *BackfillRange) GetFirstWall() int64 {
@@ -4645,7 +4698,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_replog_v1_command_proto_msgTypes[56]
+	mi := &file_replog_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4657,7 +4710,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[56]
+	mi := &file_replog_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4670,7 +4723,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Advance) GetFromWall() int64 {
@@ -4716,7 +4769,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_replog_v1_command_proto_msgTypes[57]
+	mi := &file_replog_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +4781,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[57]
+	mi := &file_replog_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +4794,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Rerun) GetId() string {
@@ -4792,7 +4845,7 @@ type CheckNamedJob struct {
 
 func (x *CheckNamedJob) Reset() {
 	*x = CheckNamedJob{}
-	mi := &file_replog_v1_command_proto_msgTypes[58]
+	mi := &file_replog_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4804,7 +4857,7 @@ func (x *CheckNamedJob) String() string {
 func (*CheckNamedJob) ProtoMessage() {}
 
 func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[58]
+	mi := &file_replog_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4817,7 +4870,7 @@ func (x *CheckNamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckNamedJob.ProtoReflect.Descriptor instead.
 func (*CheckNamedJob) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CheckNamedJob) GetKey() *JobKey {
@@ -4850,7 +4903,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\x12\x14\n" +
 	"\x05early\x18\x02 \x01(\bR\x05early\x12\x1d\n" +
 	"\n" +
-	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\x8f\x18\n" +
+	"taken_over\x18\x03 \x01(\bR\ttakenOver\"\xd3\x18\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -4891,7 +4944,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\frevoke_token\x18. \x01(\v2\x1d.hearth.replog.v1.RevokeTokenH\x00R\vrevokeToken\x12B\n" +
 	"\frecord_audit\x18/ \x01(\v2\x1d.hearth.replog.v1.RecordAuditH\x00R\vrecordAudit\x12?\n" +
 	"\vremove_user\x180 \x01(\v2\x1c.hearth.replog.v1.RemoveUserH\x00R\n" +
-	"removeUser\x123\n" +
+	"removeUser\x12B\n" +
+	"\fend_sessions\x181 \x01(\v2\x1d.hearth.replog.v1.EndSessionsH\x00R\vendSessions\x123\n" +
 	"\asign_in\x18U \x01(\v2\x18.hearth.replog.v1.SignInH\x00R\x06signIn\x129\n" +
 	"\tlink_user\x18V \x01(\v2\x1a.hearth.replog.v1.LinkUserH\x00R\blinkUser\x12K\n" +
 	"\x0fplace_executors\x182 \x01(\v2 .hearth.replog.v1.PlaceExecutorsH\x00R\x0eplaceExecutors\x12H\n" +
@@ -5050,7 +5104,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x18\n" +
 	"\asubject\x18\x03 \x01(\tR\asubject\"\x1d\n" +
 	"\vRevokeToken\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\r\n" +
+	"\vEndSessions\"@\n" +
 	"\vRecordAudit\x121\n" +
 	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xa6\x03\n" +
 	"\n" +
@@ -5256,7 +5311,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),               // 0: hearth.replog.v1.Batch
 	(*Command)(nil),             // 1: hearth.replog.v1.Command
@@ -5288,52 +5343,53 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*SignIn)(nil),              // 27: hearth.replog.v1.SignIn
 	(*LinkUser)(nil),            // 28: hearth.replog.v1.LinkUser
 	(*RevokeToken)(nil),         // 29: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),         // 30: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),          // 31: hearth.replog.v1.SetTargets
-	(*Activity)(nil),            // 32: hearth.replog.v1.Activity
-	(*PlaceExecutors)(nil),      // 33: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),           // 34: hearth.replog.v1.Placement
-	(*Preempt)(nil),             // 35: hearth.replog.v1.Preempt
-	(*Claim)(nil),               // 36: hearth.replog.v1.Claim
-	(*Victim)(nil),              // 37: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),       // 38: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),      // 39: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),     // 40: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),    // 41: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),     // 42: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),              // 43: hearth.replog.v1.Expiry
-	(*ExpireJobs)(nil),          // 44: hearth.replog.v1.ExpireJobs
-	(*Result)(nil),              // 45: hearth.replog.v1.Result
-	(*PlacementResult)(nil),     // 46: hearth.replog.v1.PlacementResult
-	(*StartUserServer)(nil),     // 47: hearth.replog.v1.StartUserServer
-	(*KillDrivers)(nil),         // 48: hearth.replog.v1.KillDrivers
-	(*SetSchedule)(nil),         // 49: hearth.replog.v1.SetSchedule
-	(*Times)(nil),               // 50: hearth.replog.v1.Times
-	(*Calendar)(nil),            // 51: hearth.replog.v1.Calendar
-	(*ChangeSchedule)(nil),      // 52: hearth.replog.v1.ChangeSchedule
-	(*RunSchedule)(nil),         // 53: hearth.replog.v1.RunSchedule
-	(*Waiting)(nil),             // 54: hearth.replog.v1.Waiting
-	(*BackfillRange)(nil),       // 55: hearth.replog.v1.BackfillRange
-	(*Advance)(nil),             // 56: hearth.replog.v1.Advance
-	(*Rerun)(nil),               // 57: hearth.replog.v1.Rerun
-	(*CheckNamedJob)(nil),       // 58: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),     // 59: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),            // 60: hearth.replog.v1.Settings
-	(*Master)(nil),              // 61: hearth.replog.v1.Master
-	(*Offer)(nil),               // 62: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),     // 63: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),             // 64: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),        // 65: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),           // 66: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),        // 67: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),     // 68: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil),   // 69: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),                // 70: hearth.replog.v1.Hold
-	(*Label)(nil),               // 71: hearth.replog.v1.Label
-	(*QueuedRun)(nil),           // 72: hearth.replog.v1.QueuedRun
-	(*JobKey)(nil),              // 73: hearth.replog.v1.JobKey
-	(*Period)(nil),              // 74: hearth.replog.v1.Period
-	(*Run)(nil),                 // 75: hearth.replog.v1.Run
+	(*EndSessions)(nil),         // 30: hearth.replog.v1.EndSessions
+	(*RecordAudit)(nil),         // 31: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),          // 32: hearth.replog.v1.SetTargets
+	(*Activity)(nil),            // 33: hearth.replog.v1.Activity
+	(*PlaceExecutors)(nil),      // 34: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),           // 35: hearth.replog.v1.Placement
+	(*Preempt)(nil),             // 36: hearth.replog.v1.Preempt
+	(*Claim)(nil),               // 37: hearth.replog.v1.Claim
+	(*Victim)(nil),              // 38: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),       // 39: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),      // 40: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),     // 41: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),    // 42: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),     // 43: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),              // 44: hearth.replog.v1.Expiry
+	(*ExpireJobs)(nil),          // 45: hearth.replog.v1.ExpireJobs
+	(*Result)(nil),              // 46: hearth.replog.v1.Result
+	(*PlacementResult)(nil),     // 47: hearth.replog.v1.PlacementResult
+	(*StartUserServer)(nil),     // 48: hearth.replog.v1.StartUserServer
+	(*KillDrivers)(nil),         // 49: hearth.replog.v1.KillDrivers
+	(*SetSchedule)(nil),         // 50: hearth.replog.v1.SetSchedule
+	(*Times)(nil),               // 51: hearth.replog.v1.Times
+	(*Calendar)(nil),            // 52: hearth.replog.v1.Calendar
+	(*ChangeSchedule)(nil),      // 53: hearth.replog.v1.ChangeSchedule
+	(*RunSchedule)(nil),         // 54: hearth.replog.v1.RunSchedule
+	(*Waiting)(nil),             // 55: hearth.replog.v1.Waiting
+	(*BackfillRange)(nil),       // 56: hearth.replog.v1.BackfillRange
+	(*Advance)(nil),             // 57: hearth.replog.v1.Advance
+	(*Rerun)(nil),               // 58: hearth.replog.v1.Rerun
+	(*CheckNamedJob)(nil),       // 59: hearth.replog.v1.CheckNamedJob
+	(*ClusterIdentity)(nil),     // 60: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),            // 61: hearth.replog.v1.Settings
+	(*Master)(nil),              // 62: hearth.replog.v1.Master
+	(*Offer)(nil),               // 63: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),     // 64: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),             // 65: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),        // 66: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),           // 67: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),        // 68: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),     // 69: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),   // 70: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),                // 71: hearth.replog.v1.Hold
+	(*Label)(nil),               // 72: hearth.replog.v1.Label
+	(*QueuedRun)(nil),           // 73: hearth.replog.v1.QueuedRun
+	(*JobKey)(nil),              // 74: hearth.replog.v1.JobKey
+	(*Period)(nil),              // 75: hearth.replog.v1.Period
+	(*Run)(nil),                 // 76: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -5350,84 +5406,85 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	18, // 11: hearth.replog.v1.Command.submit_job:type_name -> hearth.replog.v1.SubmitJob
 	19, // 12: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
 	20, // 13: hearth.replog.v1.Command.kill_job:type_name -> hearth.replog.v1.KillJob
-	31, // 14: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
+	32, // 14: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
 	22, // 15: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
 	26, // 16: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
 	29, // 17: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
-	30, // 18: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
+	31, // 18: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
 	25, // 19: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
-	27, // 20: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
-	28, // 21: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
-	33, // 22: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	38, // 23: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	40, // 24: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	41, // 25: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	42, // 26: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	44, // 27: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
-	35, // 28: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	48, // 29: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	47, // 30: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
-	14, // 31: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	15, // 32: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	16, // 33: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	23, // 34: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
-	24, // 35: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	49, // 36: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
-	52, // 37: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
-	53, // 38: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
-	57, // 39: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
-	58, // 40: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
-	21, // 41: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
-	59, // 42: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	60, // 43: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	5,  // 44: hearth.replog.v1.Checkpoint.signatures:type_name -> hearth.replog.v1.CheckpointSignature
-	61, // 45: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	9,  // 46: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	62, // 47: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	39, // 48: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	63, // 49: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	17, // 50: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	64, // 51: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	65, // 52: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	66, // 53: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	67, // 54: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	68, // 55: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	32, // 56: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
-	34, // 57: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	69, // 58: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	36, // 59: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	70, // 60: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	37, // 61: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	17, // 62: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	39, // 63: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	43, // 64: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	46, // 65: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	64, // 66: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	71, // 67: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	64, // 68: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	56, // 69: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
-	50, // 70: hearth.replog.v1.SetSchedule.times:type_name -> hearth.replog.v1.Times
-	51, // 71: hearth.replog.v1.Times.covering:type_name -> hearth.replog.v1.Calendar
-	72, // 72: hearth.replog.v1.Times.catch_up:type_name -> hearth.replog.v1.QueuedRun
-	73, // 73: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
-	56, // 74: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	73, // 75: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	64, // 76: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
-	56, // 77: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
-	54, // 78: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
-	55, // 79: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
-	74, // 80: hearth.replog.v1.RunSchedule.period:type_name -> hearth.replog.v1.Period
-	74, // 81: hearth.replog.v1.BackfillRange.first:type_name -> hearth.replog.v1.Period
-	74, // 82: hearth.replog.v1.BackfillRange.last:type_name -> hearth.replog.v1.Period
-	75, // 83: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	64, // 84: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	74, // 85: hearth.replog.v1.Rerun.period:type_name -> hearth.replog.v1.Period
-	73, // 86: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	87, // [87:87] is the sub-list for method output_type
-	87, // [87:87] is the sub-list for method input_type
-	87, // [87:87] is the sub-list for extension type_name
-	87, // [87:87] is the sub-list for extension extendee
-	0,  // [0:87] is the sub-list for field type_name
+	30, // 20: hearth.replog.v1.Command.end_sessions:type_name -> hearth.replog.v1.EndSessions
+	27, // 21: hearth.replog.v1.Command.sign_in:type_name -> hearth.replog.v1.SignIn
+	28, // 22: hearth.replog.v1.Command.link_user:type_name -> hearth.replog.v1.LinkUser
+	34, // 23: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	39, // 24: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	41, // 25: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	42, // 26: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	43, // 27: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	45, // 28: hearth.replog.v1.Command.expire_jobs:type_name -> hearth.replog.v1.ExpireJobs
+	36, // 29: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	49, // 30: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	48, // 31: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
+	14, // 32: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	15, // 33: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	16, // 34: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	23, // 35: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
+	24, // 36: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
+	50, // 37: hearth.replog.v1.Command.set_schedule:type_name -> hearth.replog.v1.SetSchedule
+	53, // 38: hearth.replog.v1.Command.change_schedule:type_name -> hearth.replog.v1.ChangeSchedule
+	54, // 39: hearth.replog.v1.Command.run_schedule:type_name -> hearth.replog.v1.RunSchedule
+	58, // 40: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
+	59, // 41: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
+	21, // 42: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
+	60, // 43: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	61, // 44: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	5,  // 45: hearth.replog.v1.Checkpoint.signatures:type_name -> hearth.replog.v1.CheckpointSignature
+	62, // 46: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	9,  // 47: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	63, // 48: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	40, // 49: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	64, // 50: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	17, // 51: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	65, // 52: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	66, // 53: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	67, // 54: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	68, // 55: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	69, // 56: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	33, // 57: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
+	35, // 58: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	70, // 59: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	37, // 60: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	71, // 61: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	38, // 62: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	17, // 63: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	40, // 64: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	44, // 65: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	47, // 66: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	65, // 67: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	72, // 68: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	65, // 69: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	57, // 70: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
+	51, // 71: hearth.replog.v1.SetSchedule.times:type_name -> hearth.replog.v1.Times
+	52, // 72: hearth.replog.v1.Times.covering:type_name -> hearth.replog.v1.Calendar
+	73, // 73: hearth.replog.v1.Times.catch_up:type_name -> hearth.replog.v1.QueuedRun
+	74, // 74: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	57, // 75: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
+	74, // 76: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	65, // 77: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	57, // 78: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
+	55, // 79: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
+	56, // 80: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
+	75, // 81: hearth.replog.v1.RunSchedule.period:type_name -> hearth.replog.v1.Period
+	75, // 82: hearth.replog.v1.BackfillRange.first:type_name -> hearth.replog.v1.Period
+	75, // 83: hearth.replog.v1.BackfillRange.last:type_name -> hearth.replog.v1.Period
+	76, // 84: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	65, // 85: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	75, // 86: hearth.replog.v1.Rerun.period:type_name -> hearth.replog.v1.Period
+	74, // 87: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	88, // [88:88] is the sub-list for method output_type
+	88, // [88:88] is the sub-list for method input_type
+	88, // [88:88] is the sub-list for extension type_name
+	88, // [88:88] is the sub-list for extension extendee
+	0,  // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -5456,6 +5513,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_RevokeToken)(nil),
 		(*Command_RecordAudit)(nil),
 		(*Command_RemoveUser)(nil),
+		(*Command_EndSessions)(nil),
 		(*Command_SignIn)(nil),
 		(*Command_LinkUser)(nil),
 		(*Command_PlaceExecutors)(nil),
@@ -5485,7 +5543,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -4518,6 +4518,7 @@ type Token struct {
 	CreatedWall   int64                  `protobuf:"varint,7,opt,name=created_wall,json=createdWall,proto3" json:"created_wall,omitempty"`
 	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,9,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	Logouts       uint64                 `protobuf:"varint,10,opt,name=logouts,proto3" json:"logouts,omitempty"` // feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4611,6 +4612,13 @@ func (x *Token) GetCreatedBy() string {
 func (x *Token) GetChangeIndex() uint64 {
 	if x != nil {
 		return x.ChangeIndex
+	}
+	return 0
+}
+
+func (x *Token) GetLogouts() uint64 {
+	if x != nil {
+		return x.Logouts
 	}
 	return 0
 }
@@ -7527,7 +7535,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"credential\x12\x16\n" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\n" +
-	" \x01(\x03R\x05count\"\xfe\x01\n" +
+	" \x01(\x03R\x05count\"\x98\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7538,7 +7546,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\fcreated_wall\x18\a \x01(\x03R\vcreatedWall\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\b \x01(\tR\tcreatedBy\x12!\n" +
-	"\fchange_index\x18\t \x01(\x04R\vchangeIndex\"\xb7\x01\n" +
+	"\fchange_index\x18\t \x01(\x04R\vchangeIndex\x12\x18\n" +
+	"\alogouts\x18\n" +
+	" \x01(\x04R\alogouts\"\xb7\x01\n" +
 	"\fStoredSecret\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x15\n" +
