@@ -195,7 +195,7 @@ def check_modules() -> None:
     assert in_udf(lambda: __import__("helpers").RATE)() == "1"
     write("helpers.py", "RATE = 2")
     refused(in_udf(lambda: __import__("helpers").RATE), ON_LAPTOP % "helpers.py")  # only the UDF's Python has it
-    sys.path.append(os.getcwd())
+    sys.path.append(str(Path.cwd()))
     __import__("helpers")
     for action in (
         in_udf(lambda: 1),
