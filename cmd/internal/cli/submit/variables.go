@@ -89,7 +89,7 @@ func fallbackObjection(names, shell []string) Objection {
 		"  --env %[2]s          to pass your value\n"+
 		"  --secret %[2]s=NAME  to pass a stored password\n"+
 		"  --unset-env %[2]s    to use the fallback", strings.Join(names, ", "), names[0])
-	inPython := fmt.Sprintf("env={%q: VALUE}, or None for the fallback", names[0])
+	inPython := fmt.Sprintf("env={%q: VALUE}, or env={%[1]q: None} for the fallback", names[0])
 	return Objection{Text: text, Flags: flags, InPython: inPython}
 }
 
