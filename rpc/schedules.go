@@ -120,11 +120,11 @@ func (c *schedulesClient) RunSchedule(
 		out, err := callWrite(withCall(ctx, call), c.pb.RunSchedule, in.GetSchedule())
 		return convert.RunResponseFromProto(out), err
 	}
-	method := c.pb.RunScheduleFor
 	if req.Missing || req.DryRun {
-		method = c.pb.PlanScheduleRun
+		out, err := callWrite(withCall(ctx, call), c.pb.PlanScheduleRun, in)
+		return convert.RunResponseFromProto(out), err
 	}
-	out, err := callWrite(withCall(ctx, call), method, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.RunScheduleFor, in)
 	return convert.RunResponseFromProto(out), err
 }
 
