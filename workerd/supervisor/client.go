@@ -78,7 +78,7 @@ func attachConn(ctx context.Context, conn net.Conn, workerID string) (*Client, e
 	c.loops.Go(c.readLoop)
 	c.loops.Go(c.writeLoop)
 	c.loops.Go(c.eventLoop)
-	hello := &helloRequest{Versions: []int{ProtocolVersion, versionWithoutMasking}, WorkerID: workerID}
+	hello := &helloRequest{Versions: supportedVersions(), WorkerID: workerID}
 	resp, err := c.call(ctx, &request{Hello: hello})
 	if err == nil && resp.Hello == nil {
 		err = errors.New("hello: unexpected response from supervisor")

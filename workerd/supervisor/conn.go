@@ -218,7 +218,8 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 // event.
 func (s *Server) attach(a *agentConn, req *request) error {
 	hello := req.Hello
-	if !slices.Contains(hello.Versions, ProtocolVersion) && !slices.Contains(hello.Versions, versionWithoutMasking) {
+	isSupported := func(version int) bool { return slices.Contains(supportedVersions(), version) }
+	if !slices.ContainsFunc(hello.Versions, isSupported) {
 		detail := fmt.Sprintf("supervisor uses protocol version %d, agent supports %v", ProtocolVersion, hello.Versions)
 		return &Error{ReasonVersion, detail}
 	}

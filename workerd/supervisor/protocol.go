@@ -13,10 +13,19 @@ import (
 
 // ProtocolVersion is the socket protocol version, which the hello checks. Raise it when a request changes:
 // a supervisor rejects unknown fields. It outlives an upgrade, so agents must keep supporting released versions.
-const ProtocolVersion = 5
+const ProtocolVersion = 6
 
-// versionWithoutMasking lacks only StartRequest.Masked, so agents and supervisors also accept a peer that has it.
-const versionWithoutMasking = 4
+const (
+	// versionWithoutReadOnly lacks only StartRequest.ReadOnly, which an agent sets only with Info.ReadOnlyMounts.
+	versionWithoutReadOnly = 5
+	// versionWithoutMasking also lacks StartRequest.Masked.
+	versionWithoutMasking = 4
+)
+
+// supportedVersions returns the versions that agents and supervisors accept from a peer.
+func supportedVersions() []int {
+	return []int{ProtocolVersion, versionWithoutReadOnly, versionWithoutMasking}
+}
 
 // Marker variables, which attribute a process to its worker and entry.
 const (

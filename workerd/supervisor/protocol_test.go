@@ -240,7 +240,7 @@ func TestList_Paginates(t *testing.T) {
 }
 
 func TestProtocolVersion_FollowsStartRequest(t *testing.T) {
-	fieldsByVersion := map[int]int{2: 13, 3: 15, 4: 15, 5: 16}
+	fieldsByVersion := map[int]int{2: 13, 3: 15, 4: 15, 5: 16, 6: 17}
 	if got, want := reflect.TypeFor[StartRequest]().NumField(), fieldsByVersion[ProtocolVersion]; got != want {
 		t.Errorf("StartRequest has %d fields, but %d in version %d: raise ProtocolVersion", got, want, ProtocolVersion)
 	}
