@@ -51,7 +51,8 @@ func (t *tx) startBackfill(c *replogv1.Command, old *model.NamedJob, p *replogv1
 	j := t.editNamedJob(old.Key)
 	j.Schedule.Backfill = b
 	if record != nil {
-		j.Schedule.Stopped = slices.DeleteFunc(j.Schedule.Stopped, func(s model.Backfill) bool { return takesOver(b, s) })
+		j.Schedule.Stopped = slices.DeleteFunc(j.Schedule.Stopped,
+			func(s model.Backfill) bool { return takesOver(b, s) })
 		t.markOwed(j, b, b.Remainder())
 	}
 	t.auditLine(c, "backfill schedule", fmt.Sprintf("%s from %s to %s",
@@ -228,7 +229,8 @@ func (t *tx) settleBackfills(j *model.NamedJob) {
 		for _, b := range step.Schedule.Stopped {
 			steps := t.runnableSteps(step, &b)
 			owes := func(p model.Period) bool {
-				return slices.ContainsFunc(steps, func(s *model.NamedJob) bool { return s.Schedule.Record.Has(p, isOwed) })
+				return slices.ContainsFunc(steps,
+					func(s *model.NamedJob) bool { return s.Schedule.Record.Has(p, isOwed) })
 			}
 			if b.Current != 0 && !owes(b.Current.Alone()) {
 				b.StoppedBy, b.StoppedByRun = "", ""

@@ -160,7 +160,8 @@ func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	}
 	res := t.startRun(j.Key, p)
 	if res.Rejection != model.RejectNone {
-		t.recordNotStarted(j, q, model.Run{State: model.RunSkipped, Cause: res.Rejection, Reason: res.Text, Only: q.Only})
+		t.recordNotStarted(j, q,
+			model.Run{State: model.RunSkipped, Cause: res.Rejection, Reason: res.Text, Only: q.Only})
 		return Result{}
 	}
 	t.markRun(j.Key, res.Job, q.Period, q.BackfillIndex != 0 || !fallsBehind(j, want.GetIntervalMs()), q.Only)

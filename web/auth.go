@@ -218,7 +218,8 @@ func (h *Handler) endSessions(r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	release, err := h.actions.WaitBriefly(ctx, limit.UserFrom(r.Context()), 1)
+	user := limit.UserFrom(r.Context()) //nolint:contextcheck // identify derives it from ctx
+	release, err := h.actions.WaitBriefly(ctx, user, 1)
 	if err != nil {
 		return err
 	}

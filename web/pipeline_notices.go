@@ -104,11 +104,13 @@ func pauseQuestion(s scheduleRow, c api.ChainView) string {
 		text += fmt.Sprintf(" This also stops its backfill and cancels %s up to %s, which Resume does not bring back.",
 			counted(b.Count-b.Started, "due time"), dueLabel(b.To))
 	}
+	var others strings.Builder
 	for _, b := range c.Backfills {
 		if b.Step != s.Name && !b.Stopped() {
-			text += fmt.Sprintf(" The backfill of %s goes on without this step.", b.Step)
+			others.WriteString(" The backfill of " + b.Step + " goes on without this step.")
 		}
 	}
+	text += others.String()
 	if s.Active.ID != "" {
 		text += " The active run continues."
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hearthd/hearth/api"
 )
@@ -51,10 +50,4 @@ func describeTrouble(due *api.DueView, daily bool) string {
 		return fmt.Sprintf("its run for %s did not start", due.Due)
 	}
 	return "a scheduled run did not start"
-}
-
-// parseTime returns the zero time for "".
-func parseTime(rfc3339 string) time.Time {
-	t, _ := time.Parse(time.RFC3339, rfc3339)
-	return t
 }

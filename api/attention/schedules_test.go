@@ -35,17 +35,23 @@ func TestList_FailingSchedules(t *testing.T) {
 		"backfill stopped by a user": {api.ScheduleView{StoppedBackfills: backfill(model.RunStopped)}, ""},
 		"never ran":                  {api.ScheduleView{}, ""},
 		"killed":                     {api.ScheduleView{Trouble: trouble(model.Run{State: "KILLED", ID: "k"})}, ""},
-		"failed":                     {api.ScheduleView{Trouble: trouble(model.Run{State: model.RunActive}, failed)}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
-		"skipped":                    {api.ScheduleView{Trouble: trouble(skipped, failed)}, threeSkipped},
-		"cannot start":               {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
+		"failed": {
+			api.ScheduleView{Trouble: trouble(model.Run{State: model.RunActive}, failed)},
+			"SCHEDULE_FAILING r: its last run failed [exit code 1]",
+		},
+		"skipped":      {api.ScheduleView{Trouble: trouble(skipped, failed)}, threeSkipped},
+		"cannot start": {api.ScheduleView{Problems: []string{"no secret"}}, "SCHEDULE_FAILING : its next run cannot start [no secret]"},
 		"wrong clock": {
 			api.ScheduleView{Problems: []string{api.ScheduleAheadOfClock}, Trouble: trouble(skipped)},
 			"SCHEDULE_FAILING : its next run cannot start [the schedule is ahead of the clock]",
 		},
-		"paused":          {api.ScheduleView{Paused: true, Trouble: trouble(failed)}, ""},
-		"slow run ended":  {api.ScheduleView{Trouble: trouble(skipped, model.Run{State: "FINISHED"})}, threeSkipped},
-		"recovered":       {api.ScheduleView{Trouble: trouble(model.Run{State: "FINISHED"}, failed)}, ""},
-		"backfilled":      {api.ScheduleView{Trouble: trouble(model.Run{State: "FINISHED", Extra: true}, failed)}, "SCHEDULE_FAILING r: its last run failed [exit code 1]"},
+		"paused":         {api.ScheduleView{Paused: true, Trouble: trouble(failed)}, ""},
+		"slow run ended": {api.ScheduleView{Trouble: trouble(skipped, model.Run{State: "FINISHED"})}, threeSkipped},
+		"recovered":      {api.ScheduleView{Trouble: trouble(model.Run{State: "FINISHED"}, failed)}, ""},
+		"backfilled": {
+			api.ScheduleView{Trouble: trouble(model.Run{State: "FINISHED", Extra: true}, failed)},
+			"SCHEDULE_FAILING r: its last run failed [exit code 1]",
+		},
 		"backfill failed": {api.ScheduleView{Trouble: trouble(model.Run{State: "FAILED", Extra: true}, model.Run{State: "FINISHED"})}, ""},
 	} {
 		r := newRig()

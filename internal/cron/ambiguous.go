@@ -89,7 +89,8 @@ func (c *calendar) weekOrWeekday() string {
 	switch first {
 	case 1, 8, 15, 22:
 		week := first/7 + 1
-		onlyBoth = fmt.Sprintf("for the month's %s %s, use '%s'", []string{"first", "second", "third", "fourth"}[week-1],
+		onlyBoth = fmt.Sprintf("for the month's %s %s, use '%s'",
+			[]string{"first", "second", "third", "fourth"}[week-1],
 			weekdays, c.withDays("*", c.eachWeekday("#"+strconv.Itoa(week))))
 	case 25:
 		onlyBoth = fmt.Sprintf("for the month's last %s, use '%s'", weekdays, c.withDays("*", c.eachWeekday("#L")))

@@ -150,8 +150,8 @@ func (t Timetable) PastRange(from, to string, now time.Time) (dues []Due, err er
 			model.ErrInvalid, to, from)
 	}
 	start := max(first-1, int64(model.MaxDateKey))
-	for wall, next := t.following(start), int64(0); wall <= last; wall = next {
-		next = t.following(wall)
+	for wall := t.following(start); wall <= last; {
+		next := t.following(wall)
 		due := Due{wall, t.periodOf(t.Key(wall), next)}
 		if err := t.CheckPast(due.Period.Key, wall, now); err != nil {
 			return nil, err
@@ -159,7 +159,7 @@ func (t Timetable) PastRange(from, to string, now time.Time) (dues []Due, err er
 		if len(dues) == model.MaxBackfillRuns {
 			return nil, fmt.Errorf("%w: the range has more than %d due times; split it", model.ErrInvalid, len(dues))
 		}
-		dues = append(dues, due)
+		dues, wall = append(dues, due), next
 	}
 	if len(dues) > 0 {
 		return dues, nil

@@ -64,7 +64,8 @@ func gridByStep(steps []api.ChainStep, rows []api.ChainRow, columns int) string 
 	const letters = "abcdefghijklmnopqrstuvwxyz"
 	rows = rows[:min(len(rows), len(letters))]
 	marks := map[model.DueStatus]string{
-		model.DueSucceeded: ".", model.DueFailed: "F", model.DueRunning: "R", model.DueWaiting: "W", model.DueNotRun: "-",
+		model.DueSucceeded: ".", model.DueFailed: "F", model.DueRunning: "R",
+		model.DueWaiting: "W", model.DueNotRun: "-",
 	}
 	nameWidth := len("STEP")
 	for _, step := range steps {

@@ -62,3 +62,17 @@ func withoutLinks(path string) string {
 func fileURL(path string) string {
 	return "file:" + (&url.URL{Path: filepath.Clean(path)}).EscapedPath()
 }
+
+// chooseServerDir applies --scratch and --chdir to the properties of a Spark Connect server, in which an empty value
+// removes a saved one.
+func chooseServerDir(cmd *cobra.Command, props map[string]string, scratch bool) error {
+	if scratch {
+		props[sparkconf.Scratch] = "true"
+	} else if cmd.Flags().Changed("scratch") {
+		props[sparkconf.Scratch] = ""
+	}
+	if props[sparkconf.Chdir] == "" {
+		return nil
+	}
+	return resolveChdir(props)
+}

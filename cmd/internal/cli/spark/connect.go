@@ -172,19 +172,11 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 			}
 			req.Properties[key] = value
 		}
-		if cmd.Flags().Changed("scratch") {
-			req.Properties[sparkconf.Scratch] = "" // which removes a saved one
-			if scratch {
-				req.Properties[sparkconf.Scratch] = "true"
-			}
-		}
 		if err := addSecrets(req.Properties, secrets); err != nil {
 			return err
 		}
-		if req.Properties[sparkconf.Chdir] != "" { // an empty value removes a saved one
-			if err := resolveChdir(req.Properties); err != nil {
-				return err
-			}
+		if err := chooseServerDir(cmd, req.Properties, scratch); err != nil {
+			return err
 		}
 		submit.HintSecrets(s, nil, req.Properties)
 		return cobra.NoArgs(cmd, args)
