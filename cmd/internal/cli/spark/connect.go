@@ -195,15 +195,7 @@ func connectStarter(s cmdutil.Streams, cmd *cobra.Command, req api.StartConnectS
 	fs.Lookup("project-archive").Hidden = true // the Python package adds the file to its session
 	var python submit.PythonFlags
 	wait := fs.Bool("wait", false, "wait until the server can take queries; -o json then says how to connect")
-	shared := []string{
-		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
-		"packages", "queue", "spark-version", "principal", "keytab", "chdir",
-	}
-	for _, o := range sparkOptions() {
-		if slices.Contains(shared, o.flag) {
-			fs.Var(confValue{&conf, o.property + "="}, o.flag, "set "+o.property)
-		}
-	}
+	bindSharedOptions(cmd, &conf)
 	//nolint:contextcheck // --wait outlasts the default timeout, which is meant for one request
 	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		if err := checkSparkURL(ctx, c, req.Properties[masterProperty]); err != nil {
@@ -309,4 +301,17 @@ func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Dependency flags", "project", "include", "exclude", "requirements", "python",
 		"packages", "spark-version")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags", "wait", "output")
+}
+
+// bindSharedOptions adds those flags of `hearth spark submit` that also apply to a server. Each appends to conf.
+func bindSharedOptions(cmd *cobra.Command, conf *[]string) {
+	shared := []string{
+		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
+		"packages", "queue", "spark-version", "principal", "keytab", "chdir",
+	}
+	for _, o := range sparkOptions() {
+		if slices.Contains(shared, o.flag) {
+			cmd.Flags().Var(confValue{conf, o.property + "="}, o.flag, "set "+o.property)
+		}
+	}
 }
