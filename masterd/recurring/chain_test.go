@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hearthd/hearth/fsm"
@@ -84,9 +85,28 @@ func (m *month) account(v *fsm.View) {
 	}
 }
 
+// act applies a command of a user or the worker, and lets the loop react before the test goes on. Otherwise the two
+// would race, and a seed would not determine the month.
+func (m *month) act(cmd *replogv1.Command) fsm.Result {
+	defer synctest.Wait()
+	return m.apply(cmd)
+}
+
+// halfHour lets the leader and the worker act.
+func (m *month) halfHour(faults bool) {
+	sleep := func(d time.Duration) {
+		time.Sleep(d)
+		synctest.Wait() // a timer of the loop may fire at the same instant
+	}
+	m.skipTo(m.now() + 30*minuteMs)
+	sleep(40 * time.Second) // longer than the loop takes to notice
+	m.work(faults)
+	sleep(time.Duration(m.rand.Intn(300)) * time.Millisecond) // a fault may come before the next step starts
+}
+
 func (m *month) report(job model.JobID, id model.ExecutorID, state model.ExecutorState, cause model.Cause, code int32) {
 	worker, _ := m.fsm.View().Worker("w1")
-	m.apply(&replogv1.Command{Kind: &replogv1.Command_ReportExecutors{ReportExecutors: &replogv1.ReportExecutors{
+	m.act(&replogv1.Command{Kind: &replogv1.Command_ReportExecutors{ReportExecutors: &replogv1.ReportExecutors{
 		Worker: "w1", Incarnation: 1, Seq: worker.ReportSeq + 1,
 		Executors: []*replogv1.ExecutorReport{{Job: string(job), Executor: int32(id), State: string(state), Cause: string(cause), ExitCode: code}},
 	}}})
@@ -106,7 +126,7 @@ func (m *month) work(faults bool) {
 		}
 		placement := codec.PlacementToProto(model.Placement{Job: job.ID, Worker: "w1", Incarnation: 1, Cores: 1, MemoryMiB: 64, Secret: "secret"})
 		place := &replogv1.PlaceExecutors{Placements: []*replogv1.Placement{placement}}
-		m.apply(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}})
+		m.act(&replogv1.Command{Kind: &replogv1.Command_PlaceExecutors{PlaceExecutors: place}})
 	}
 	for _, e := range slices.Collect(func(yield func(*model.Executor) bool) { v.WorkerExecutors("w1", yield) }) {
 		switch job, _ := v.Job(e.Job); {
@@ -125,7 +145,7 @@ func (m *month) work(faults bool) {
 // ask applies a request of the owner, and counts it if it is accepted.
 func (m *month) ask(kind string, cmd *replogv1.Command) bool {
 	cmd.Principal = "ann"
-	accepted := m.apply(cmd).Rejection == model.RejectNone
+	accepted := m.act(cmd).Rejection == model.RejectNone
 	if accepted {
 		m.counts[kind]++
 	}
@@ -251,10 +271,7 @@ func (m *month) run(end int64) {
 	}
 	m.elect()
 	for backup := m.fsm.View(); m.now() < end+6*dayMs && !m.t.Failed(); {
-		m.skipTo(m.now() + 30*minuteMs)
-		time.Sleep(40 * time.Second) // longer than the loop takes to notice
-		m.work(m.now() < end)
-		time.Sleep(time.Duration(m.rand.Intn(300)) * time.Millisecond) // a fault may come before the next step starts
+		m.halfHour(m.now() < end)
 		if m.rand.Intn(40) == 0 {
 			backup = m.fsm.View()
 		}

@@ -2,6 +2,7 @@ package recurring
 
 import (
 	"fmt"
+	"maps"
 	"math/rand"
 	"slices"
 	"strings"
@@ -27,12 +28,14 @@ type cellHistory struct {
 	jobs int
 	// good is set if the last job that wrote has succeeded, and no earlier step has succeeded since.
 	good bool
-	// asked is set by a user's request to repeat the cell or by a predecessor's success, and askedIfMissing by
-	// --missing. A start uses up askedIfMissing, and one of asked.
-	asked          int
-	askedIfMissing bool
-	// owed is set from a backfill's request until the cell has run.
+	// newInput is set from a predecessor's success until the next start.
+	newInput bool
+	// requests holds the backfills that may still start the cell once, by log index. The value is that of --missing.
+	requests map[uint64]bool
+	// owed is set until the cell has run: by a backfill's request, and again if the backfill stops before the date.
 	owed bool
+	// events lists the requests, starts and ends, for the message of a failure.
+	events []string
 }
 
 // pipelineMonth is a pipeline with joins. Its oracle sees only jobs and users' requests, and reads no record.
@@ -42,7 +45,9 @@ type pipelineMonth struct {
 	before map[string][]string
 	cells  map[cell]*cellHistory
 	active map[model.JobID]cell
-	backup *fsm.View
+	// backfills holds the log index of each step's active backfill.
+	backfills map[string]uint64
+	backup    *fsm.View
 }
 
 func newPipelineMonth(r *scheduleRig, seed int64, level uint32) *pipelineMonth {
@@ -52,6 +57,7 @@ func newPipelineMonth(r *scheduleRig, seed int64, level uint32) *pipelineMonth {
 			only: map[model.JobID]bool{}, ends: map[model.JobID]int64{}, counts: map[string]int{},
 		},
 		before: map[string][]string{}, cells: map[cell]*cellHistory{}, active: map[model.JobID]cell{},
+		backfills: map[string]uint64{},
 	}
 	for next := uint32(fsm.FeatureLevel2); next <= level; next++ {
 		m.must(command.RaiseFeatureLevel(next))
@@ -79,7 +85,7 @@ func (m *pipelineMonth) set(name, when string) error {
 	if err := PlanSubmission(m.fsm.View(), annsJob(name), set, m.now()); err != nil {
 		return err
 	}
-	err := m.apply(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}).Err()
+	err := m.act(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}).Err()
 	if err == nil {
 		m.before[name] = after
 		if !slices.Contains(m.steps, name) {
@@ -101,33 +107,54 @@ func (m *pipelineMonth) build(pairs ...string) {
 
 func (m *pipelineMonth) cell(step, date string) *cellHistory {
 	if m.cells[cell{step, date}] == nil {
-		m.cells[cell{step, date}] = &cellHistory{}
+		m.cells[cell{step, date}] = &cellHistory{requests: map[uint64]bool{}}
 	}
 	return m.cells[cell{step, date}]
+}
+
+func (m *pipelineMonth) note(h *cellHistory, event ...any) {
+	h.events = append(h.events, model.RFC3339(m.now())+" "+fmt.Sprintln(event...))
 }
 
 func (m *pipelineMonth) follows(step, earlier string) bool {
 	return slices.ContainsFunc(m.before[step], func(name string) bool { return name == earlier || m.follows(name, earlier) })
 }
 
+// claimedBackfill returns the log index of the backfill for which the FSM says that it starts a run, or 0. The oracle
+// checks that claim against the requests. It cannot guess, because several backfills may have asked for one cell.
+func claimedBackfill(before *fsm.View, run *replogv1.RunSchedule) uint64 {
+	if j, ok := before.NamedJob(codec.JobKeyFromProto(run.GetKey())); ok && run.GetWaiting() != nil {
+		next, _ := before.NextWaitingRun(j)
+		return max(next.BackfillIndex, run.GetWaiting().GetBackfillIndex()) // the second is for feature level 3
+	}
+	return 0
+}
+
 func (m *pipelineMonth) observeJobs(before, after *fsm.View, cmd *replogv1.Command, res fsm.Result) {
 	m.observeEnds(after)
+	m.observeStops(after)
 	job, ok := after.Job(res.Job)
 	if !ok || cmd.GetKillJob() != nil {
 		return
 	}
 	c := cell{job.Spec.Name, job.Spec.ScheduledTime[:10]}
-	h, fail := m.cell(c.step, c.date), func(what string) { m.t.Errorf("%s: %v has started %s", model.RFC3339(m.now()), c, what) }
+	h, backfill := m.cell(c.step, c.date), claimedBackfill(before, cmd.GetRunSchedule())
+	m.note(h, "start of", job.ID, "by", cmd.GetPrincipal(), "for backfill", backfill, "only:", cmd.GetRerun().GetOnly())
+	fail := func(what string) { m.t.Errorf("%v has started %s:\n%s", c, what, strings.Join(h.events, "")) }
 	m.only[job.ID] = cmd.GetRerun().GetOnly()
 	isRegular := h.jobs == 0 && len(m.before[c.step]) == 0
-	switch incomplete := !h.good || h.owed; {
-	case cmd.GetRerun() != nil, isRegular, h.askedIfMissing && incomplete:
-	case h.asked > 0:
-		h.asked--
-	default:
+	missing, requested := h.requests[backfill]
+	switch {
+	case backfill != 0 && !requested:
+		fail("for a backfill that has not asked for it, or has run it already")
+	case missing && h.good && !h.owed:
+		fail("for --missing, although it is complete")
+	case backfill == 0 && cmd.GetRerun() == nil && !isRegular && !h.newInput:
 		fail("unasked")
 	}
-	h.jobs, h.askedIfMissing = h.jobs+1, false
+	delete(h.requests, backfill)
+	h.jobs++
+	h.newInput = h.newInput && m.only[job.ID] // the later steps still need a run that they follow
 	for _, step := range m.steps {
 		adjacent := slices.Contains(m.before[c.step], step) || slices.Contains(m.before[step], c.step)
 		earlier := m.follows(c.step, step) && !m.only[job.ID]
@@ -148,13 +175,17 @@ func (m *pipelineMonth) observeJobs(before, after *fsm.View, cmd *replogv1.Comma
 }
 
 func (m *pipelineMonth) observeEnds(v *fsm.View) {
-	for id, c := range m.active {
+	for _, id := range slices.Sorted(maps.Keys(m.active)) {
+		c := m.active[id]
 		job, found := v.Job(id)
 		if found && !job.State.Terminal() {
 			continue
 		}
 		delete(m.active, id)
 		h := m.cell(c.step, c.date)
+		if found {
+			m.note(h, id, "is", job.State)
+		}
 		if found && job.State == model.JobKilled && job.StartedWall == 0 {
 			continue
 		}
@@ -163,7 +194,28 @@ func (m *pipelineMonth) observeEnds(v *fsm.View) {
 			if later := m.cell(step, c.date); h.good && !m.only[id] && m.follows(step, c.step) {
 				later.good = false
 				if slices.Contains(m.before[step], c.step) {
-					later.asked = max(later.asked, 1)
+					later.newInput = true
+					m.note(later, "success of", c.step)
+				}
+			}
+		}
+	}
+}
+
+// observeStops withdraws the requests of the backfills that have ended. What they were to repeat is left to --missing.
+func (m *pipelineMonth) observeStops(v *fsm.View) {
+	for step, index := range m.backfills {
+		if j, _ := v.NamedJob(annsJob(step)); j.Schedule.Backfill.Active() {
+			continue
+		}
+		delete(m.backfills, step)
+		for c, h := range m.cells {
+			missing, requested := h.requests[index]
+			delete(h.requests, index)
+			for _, other := range m.steps {
+				affected := other == step || m.follows(other, step)
+				if requested && !missing && affected {
+					m.cell(other, c.date).owed = true
 				}
 			}
 		}
@@ -189,15 +241,18 @@ func (m *pipelineMonth) fill(step, from, to string, missing bool) *api.RunPlan {
 	if !m.ask(fmt.Sprint("backfills with missing ", missing), &replogv1.Command{Kind: &replogv1.Command_RunSchedule{RunSchedule: run}}) {
 		return nil
 	}
+	index := m.fsm.View().Index()
+	m.backfills[step] = index
 	for _, due := range dues {
 		for _, other := range m.steps {
 			h, later := m.cell(other, table.Label(due.Period.Key)), other == step || m.follows(other, step)
-			switch {
-			case missing:
-				h.askedIfMissing = h.askedIfMissing || later || m.follows(step, other)
-			case other == step:
-				h.asked, h.owed = h.asked+1, true
-			case later:
+			related := later || m.follows(step, other)
+			completes := missing && related
+			if other == step || completes {
+				h.requests[index] = missing
+				m.note(h, "backfill", index, "of", step, "from", from, "to", to, "missing:", missing)
+			}
+			if later && !missing {
 				h.owed = true
 			}
 		}
@@ -208,10 +263,7 @@ func (m *pipelineMonth) fill(step, from, to string, missing bool) *api.RunPlan {
 // pass lets the leader and the worker act for some hours.
 func (m *pipelineMonth) pass(hours int, faults bool) {
 	for range 2 * hours {
-		m.skipTo(m.now() + 30*minuteMs)
-		time.Sleep(40 * time.Second) // longer than the loop takes to notice
-		m.work(faults)
-		time.Sleep(time.Duration(m.rand.Intn(300)) * time.Millisecond) // a fault may come before the next step starts
+		m.halfHour(faults)
 		if faults && !m.t.Failed() {
 			m.pipelineFault()
 		}
@@ -289,44 +341,71 @@ func (m *pipelineMonth) wantJobs(step, from string, want ...int) {
 	}
 }
 
+// newJoinedMonth returns a diamond and a join, with an unreliable leader. It adds what happens to counts.
+func newJoinedMonth(r *scheduleRig, seed int64, counts map[string]int) *pipelineMonth {
+	m := newPipelineMonth(r, seed, fsm.FeatureLevel4)
+	m.counts, m.propose = counts, m.proposeUnreliably
+	m.build("east", "0 2 * * * in Asia/Tokyo", "west", "0 23 * * * in America/Los_Angeles", "left", "after east",
+		"right", "after east", "middle", "after left", "diamond", "after right middle", "join", "after diamond west")
+	m.elect()
+	return m
+}
+
+func TestSimPipeline_SeedDeterminesEveryCommand(t *testing.T) {
+	var logs [2][]string
+	for i := range logs {
+		withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+			m := newJoinedMonth(r, testtier.FirstSeed(t), map[string]int{})
+			m.stopLeader()
+			m.observe = func(before, after *fsm.View, cmd *replogv1.Command, res fsm.Result) {
+				m.observeJobs(before, after, cmd, res)
+				logs[i] = append(logs[i], fmt.Sprintln(cmd.GetWall(), cmd.GetRunSchedule().GetKey().GetName(), res.Job, res.Rejection))
+			}
+			m.elect()
+			m.pass(5*24, true)
+		})
+	}
+	if diff := cmp.Diff(logs[0], logs[1]); diff != "" || len(logs[0]) < 50 {
+		t.Errorf("two runs of %d commands differ (-first +second):\n%s", len(logs[0]), diff)
+	}
+}
+
 // The clocks change on 14 March in Los Angeles, and on 28 March in Berlin.
 func TestSimPipeline_OneMissingMakesAMonthOfFaultsWhole(t *testing.T) {
 	total := map[string]int{}
 	for seed := range int64(testtier.Size(2, 40)) {
-		withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
-			seed := seed + testtier.FirstSeed(t)
-			m := newPipelineMonth(r, seed, fsm.FeatureLevel4)
-			m.counts, m.propose = total, m.proposeUnreliably
-			m.build("east", "0 2 * * * in Asia/Tokyo", "west", "0 23 * * * in America/Los_Angeles", "left", "after east",
-				"right", "after east", "middle", "after left", "diamond", "after right middle", "join", "after diamond west")
-			m.elect()
-			m.pass(31*24, true)
-			last := m.daysAgo(0)
-			m.pass(6*24, false)
-			plan := m.fill("join", "2027-02-25", last, true)
-			if plan == nil || !plan.Whole() {
-				t.Fatalf("seed %d: got the plan %+v, want one that completes every day", seed, plan)
-			}
-			total["missing runs"] += plan.RunCount
-			for hours := 0; m.job("join").Schedule.Backfill.Active() && hours < 40*24; hours++ {
-				m.pass(1, false)
-			}
-			for day := time.Date(2027, 2, 25, 0, 0, 0, 0, time.UTC); day.Format(time.DateOnly) <= last; day = day.AddDate(0, 0, 1) {
-				for _, step := range m.steps {
-					if h := m.cell(step, day.Format(time.DateOnly)); !h.good {
-						t.Errorf("seed %d: %s is not complete for %s: %+v", seed, step, day.Format(time.DateOnly), h)
+		seed += testtier.FirstSeed(t)
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+				m := newJoinedMonth(r, seed, total)
+				m.pass(31*24, true)
+				last := m.daysAgo(0)
+				m.pass(6*24, false)
+				plan := m.fill("join", "2027-02-25", last, true)
+				if plan == nil || !plan.Whole() {
+					t.Fatalf("got the plan %+v, want one that completes every day", plan)
+				}
+				total["missing runs"] += plan.RunCount
+				for hours := 0; m.job("join").Schedule.Backfill.Active() && hours < 40*24; hours++ {
+					m.pass(1, false)
+				}
+				for day := time.Date(2027, 2, 25, 0, 0, 0, 0, time.UTC); day.Format(time.DateOnly) <= last; day = day.AddDate(0, 0, 1) {
+					for _, step := range m.steps {
+						if h := m.cell(step, day.Format(time.DateOnly)); !h.good {
+							t.Errorf("%s is not complete for %s: %+v", step, day.Format(time.DateOnly), h)
+						}
 					}
 				}
-			}
-			if again := m.fill("east", "2027-02-25", last, true); again == nil || again.RunCount > 0 || !again.Whole() {
-				t.Errorf("seed %d: a second --missing has the plan %+v", seed, again)
-			}
-			for _, step := range m.steps {
-				if s := m.job(step).Schedule; len(s.Stopped) > 0 || len(s.Record.Ranges) > 20 {
-					t.Errorf("seed %d: %s still has the backfills %+v and the ranges %+v", seed, step, s.Stopped, s.Record.Ranges)
+				if again := m.fill("east", "2027-02-25", last, true); again == nil || again.RunCount > 0 || !again.Whole() {
+					t.Errorf("a second --missing has the plan %+v", again)
 				}
-			}
-			total["runs"] += m.jobs()
+				for _, step := range m.steps {
+					if s := m.job(step).Schedule; len(s.Stopped) > 0 || len(s.Record.Ranges) > 20 {
+						t.Errorf("%s still has the backfills %+v and the ranges %+v", step, s.Stopped, s.Record.Ranges)
+					}
+				}
+				total["runs"] += m.jobs()
+			})
 		})
 	}
 	t.Log(total)
@@ -336,6 +415,50 @@ func TestSimPipeline_OneMissingMakesAMonthOfFaultsWhole(t *testing.T) {
 			t.Errorf("there were no %s", kind)
 		}
 	}
+}
+
+// passUntilRunning stops as soon as a step has a job for a date.
+func (m *pipelineMonth) passUntilRunning(step, date string) {
+	m.t.Helper()
+	for range 100 {
+		if m.cell(step, date).jobs > 0 {
+			return
+		}
+		m.halfHour(false)
+	}
+	m.t.Fatalf("%s has not started for %s", step, date)
+}
+
+func TestSimPipeline_EachOfTwoBackfillsTriesAMissingDayOnce(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC", "b", "after a")
+		m.fill("b", "2027-03-01", "2027-03-04", true)
+		m.fill("a", "2027-03-03", "2027-03-04", true)
+		m.passUntilRunning("a", "2027-03-04")
+		m.endRun("a") // which stops only the backfill that has got there
+		m.pass(24, false)
+		m.wantJobs("a", "2027-03-01", 1, 1, 1, 2)
+		m.wantJobs("b", "2027-03-01", 1, 1, 1, 1)
+	})
+}
+
+// The run that was active at the time of the request may have had older code.
+func TestSimPipeline_ContinuationRepeatsADayThatWasRunningAtTheRequest(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 13 * * * in UTC")
+		m.elect()
+		m.passUntilRunning("a", "2027-03-10")
+		m.fill("a", "2027-03-09", "2027-03-10", false)
+		m.passUntilRunning("a", "2027-03-09")
+		m.change("a", model.ScheduleStopBackfill)
+		for range 2 {
+			m.fill("a", "2027-03-09", "2027-03-10", true)
+			m.pass(6, false)
+			m.wantJobs("a", "2027-03-09", 1, 2)
+		}
+	})
 }
 
 func TestSimPipeline_MovedHoursAndZonesRunEachDayOnce(t *testing.T) {

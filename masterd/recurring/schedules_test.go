@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -166,6 +167,7 @@ func (r *scheduleRig) elect() {
 		cancel()
 		running.Wait()
 	}
+	synctest.Wait()
 }
 
 func annsJob(name string) model.JobKey { return model.JobKey{Owner: "ann", Name: name} }

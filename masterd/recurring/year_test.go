@@ -1,6 +1,8 @@
 package recurring
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -145,7 +147,12 @@ type year struct {
 }
 
 // proposeUnreliably loses some proposals, loses the outcome of others, and applies some only before the next one.
+//
+// The loop proposes for each schedule in a goroutine of its own. A latency of less than 1 ms, which depends only on the
+// schedule and the virtual time, puts these in an order that does not depend on Go's scheduler.
 func (y *year) proposeUnreliably(cmd *replogv1.Command) (fsm.Result, error) {
+	hash := sha256.Sum256(fmt.Append(nil, cmd.GetRunSchedule().GetKey().GetName(), y.now()))
+	time.Sleep(1 + time.Duration(binary.BigEndian.Uint32(hash[:]))%(time.Millisecond-1))
 	y.proposing.Lock()
 	defer y.proposing.Unlock()
 	if y.delayed != nil {
