@@ -100,6 +100,7 @@ nav:
           - Back up and recover: operators/backup.md
           - Certificates and keys: operators/certificates.md
           - Upgrade: operators/upgrade.md
+          - Upgrade steps: operators/upgrade-steps.md
   - Concepts:
       - How Hearth works: concepts/overview.md
       - Reliability: concepts/reliability.md

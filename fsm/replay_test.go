@@ -46,7 +46,7 @@ func TestReplay_EveryFixtureHasALog(t *testing.T) {
 	}
 	for _, fixture := range fixtures {
 		name := filepath.Base(filepath.Dir(fixture))
-		// 2112c916 defines the level of a0881adb, whose logs can have other outcomes. See docs/operators/upgrade.md.
+		// 2112c916 defines the level of a0881adb, whose logs can have other outcomes. See docs/operators/upgrade-steps.md.
 		if _, err := os.Stat("testdata/replay/" + name + ".zst"); err != nil && name != "a0881adb" {
 			t.Errorf("%v: make -C deploy release-fixture adds the log with the fixture", err)
 		}

@@ -8,6 +8,7 @@ cd "$(dirname "$0")/.."
 buf=$(realpath "$1")
 released=7fe250dc # the first commit that counts as released
 interfaces=cmd/testdata/releases/interfaces.txt
+steps=docs/operators/upgrade-steps.md
 status=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -69,14 +70,13 @@ check_stored_messages() {
 }
 
 check_interfaces() {
-	local commit line upgrading
-	upgrading=$(awk '/^#+ / { on = /^#+ Upgrading/ || (on && length($1) > level) } /^#+ Upgrading/ { level = length($1) } on' CHANGELOG.md)
+	local commit line
 	for commit in $(versions "$interfaces"); do
 		git show "$commit:$interfaces" 2>/dev/null || true # the first commits have the list in a fixture
 	done | sort -u >"$work/promised"
 	while read -r line; do
-		grep -qF "\`$line\`" <<<"$upgrading" ||
-			fail "\`$line\` is a stable interface: bring it back, or quote it in a step under \"Upgrading\" in CHANGELOG.md"
+		grep -qF "\`$line\`" "$steps" ||
+			fail "\`$line\` is a stable interface: bring it back, or quote it in a step in $steps"
 	done < <(sort -u "$interfaces" | comm -23 "$work/promised" -)
 }
 

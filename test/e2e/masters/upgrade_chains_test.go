@@ -67,7 +67,7 @@ func TestUpgrade_SnapshotsKeepTheJobsOfA0881adb(t *testing.T) {
 	c.must("schedule", "pause", "a")
 	c.must("schedule", "pause", "b")
 	for _, m := range c.Masters {
-		c.On(t, m, strings.ReplaceAll(c.Step(t, "Upgrade from commit a0881adb", 0), "$MASTER", m.Name))
+		c.On(t, m, strings.ReplaceAll(e2e.RunbookStep(t, "upgrade-steps", "## From a0881adb"), "$MASTER", m.Name))
 	}
 	c.submitOnce("after") // only the log has this job
 	want := c.jobs()
