@@ -52,7 +52,7 @@ func TestDocs_UseExistingCommandsAndFlags(t *testing.T) {
 		}
 		paths = append(paths, more...)
 	}
-	seen := 0
+	seen, root := 0, Tree(cmdutil.Streams{})
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -61,7 +61,7 @@ func TestDocs_UseExistingCommandsAndFlags(t *testing.T) {
 		for _, line := range commandsIn(string(text)) {
 			seen++
 			words := strings.Fields(strings.NewReplacer("[", " ", "]", " ", ",", " ").Replace(line))[1:]
-			cmd, rest, err := Tree(cmdutil.Streams{}).Find(words)
+			cmd, rest, err := root.Find(words)
 			if err != nil {
 				t.Errorf("%s: %s: %v", path, line, err)
 				continue
