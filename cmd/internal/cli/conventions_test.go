@@ -153,7 +153,7 @@ func TestConventions_HelpFitsTheWidth(t *testing.T) {
 		if strings.HasPrefix(cmd.CommandPath(), "hearth completion") { // provided by cobra
 			continue
 		}
-		for line := range strings.Lines(helpOf(t, cmd.CommandPath())) {
+		for line := range strings.Lines(outputOf(t, cmd.CommandPath()+" --help") + helpOf(t, cmd.CommandPath())) {
 			if width := len([]rune(strings.TrimSuffix(line, "\n"))); width > cmdutil.Width {
 				t.Errorf("%s --help has a line of %d columns: %s", cmd.CommandPath(), width, line)
 			}

@@ -13,8 +13,12 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 )
 
-// maxUngrouped is the number of flags of its own that a command may list without groups.
-const maxUngrouped = 8
+const (
+	// maxUngrouped is the number of flags of its own that a command may list without groups.
+	maxUngrouped = 8
+	// maxInHelp is the number of flags that --help may list, including the connection flags.
+	maxInHelp = 22
+)
 
 // allCommands returns cmd and all commands below it.
 func allCommands(cmd *cobra.Command) []*cobra.Command {
@@ -25,12 +29,18 @@ func allCommands(cmd *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// helpOf returns what the user sees for --help.
+// helpOf returns what the user sees for --help-all.
 func helpOf(t *testing.T, command string) string {
 	t.Helper()
-	code, stdout, stderr := runLine(t, append(strings.Fields(command)[1:], "--help")...)
+	return outputOf(t, command+" --help-all")
+}
+
+// outputOf runs a command line that starts with "hearth" and must succeed.
+func outputOf(t *testing.T, line string) string {
+	t.Helper()
+	code, stdout, stderr := runLine(t, strings.Fields(line)[1:]...)
 	if code != cmdutil.ExitOK || stderr != "" {
-		t.Fatalf("%s --help: exit code %d, errors %q", command, code, stderr)
+		t.Fatalf("%s: exit code %d, errors %q", line, code, stderr)
 	}
 	return stdout
 }
@@ -87,7 +97,41 @@ func TestHelp_ListsEveryFlagOnce(t *testing.T) {
 		slices.Sort(got)
 		slices.Sort(want)
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("flags in %s --help (-want +got):\n%s", cmd.CommandPath(), diff)
+			t.Errorf("flags in %s --help-all (-want +got):\n%s", cmd.CommandPath(), diff)
+		}
+	}
+}
+
+func TestHelp_LongListsOfFlagsAreShortened(t *testing.T) {
+	for _, cmd := range allCommands(Tree(cmdutil.Streams{})) {
+		path := cmd.CommandPath()
+		short := outputOf(t, path+" --help")
+		if n := len(captures(flagRow, short)); n > maxInHelp {
+			t.Errorf("%s --help lists %d flags: pass the common ones to cmdutil.ShortenHelp", path, n)
+		}
+		if short != helpOf(t, path) && !strings.Contains(short, path+" --help-all") {
+			t.Errorf("%s --help leaves something out, but does not mention --help-all:\n%s", path, short)
+		}
+	}
+}
+
+func TestHelp_OnlyHelpAllHasTheRest(t *testing.T) {
+	for line, wantAll := range map[string]bool{
+		"hearth spark submit --help":            false,
+		"hearth spark submit -h":                false,
+		"hearth help spark submit":              false,
+		"hearth spark submit --help-all":        true,
+		"hearth --help-all spark submit":        true,
+		"hearth spark submit --help-all job.py": true, // and submits nothing
+	} {
+		help := outputOf(t, line)
+		flags := captures(flagRow, help)
+		if !slices.Contains(flags, "project") {
+			t.Errorf("%s lacks --project", line)
+		}
+		hasFlag, hasParagraph := slices.Contains(flags, "repositories"), strings.Contains(help, "spark-env.sh is not run")
+		if hasFlag != wantAll || hasParagraph != wantAll {
+			t.Errorf("%s: has a rare flag: %t, has the second paragraph: %t, want %t", line, hasFlag, hasParagraph, wantAll)
 		}
 	}
 }

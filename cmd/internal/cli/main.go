@@ -108,11 +108,11 @@ To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 	root.SetVersionTemplate("{{.Version}}\n")
-	cmdutil.UseFlagGroups(root)
 	root.SetFlagErrorFunc(usageError)
 	addCommands(root, s, host)
 	root.SetHelpCommand(newHelp(root))
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
+	cmdutil.UseFlagGroups(root)
 	usageArgs(root)
 	acceptSynonyms(root)
 	cmdutil.UseTypedValues(root)

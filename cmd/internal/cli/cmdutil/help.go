@@ -35,16 +35,28 @@ func GroupFlags(cmd *cobra.Command, title string, names ...string) {
 	last := 0
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { last = max(last, position(f)) })
 	for i, name := range names {
-		f := cmd.Flags().Lookup(name)
-		if f == nil {
-			panic(cmd.Name() + " has no flag --" + name)
-		}
+		f := mustLookUp(cmd, name)
 		if f.Annotations == nil {
 			f.Annotations = map[string][]string{}
 		}
 		f.Annotations[titleAnnotation] = []string{title}
 		f.Annotations[positionAnnotation] = []string{strconv.Itoa(last + 1 + i)}
 	}
+}
+
+func mustLookUp(cmd *cobra.Command, name string) *pflag.Flag {
+	f := cmd.Flags().Lookup(name)
+	if f == nil {
+		panic(cmd.Name() + " has no flag --" + name)
+	}
+	return f
+}
+
+func annotate(cmd *cobra.Command, key, value string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[key] = value
 }
 
 // annotation returns "" for a flag that is in no group.
@@ -114,18 +126,33 @@ func (g FlagGroup) String() string {
 	return g.Title + ":\n" + strings.TrimRight(fs.FlagUsagesWrapped(Width), "\n")
 }
 
-// UseFlagGroups makes the help of root and its subcommands list flags by FlagGroups.
+// UseFlagGroups makes the help of root and its subcommands follow GroupFlags and ShortenHelp. Call it once root has
+// all its subcommands.
 func UseFlagGroups(root *cobra.Command) {
+	acceptHelpAll(root)
 	// The template reads the text from an annotation, because cobra's template functions are global.
 	const alphabetical = "Flags:\n{{.LocalFlags.FlagUsages | trimTrailingWhitespaces}}"
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), alphabetical, "{{.Annotations.flags}}", 1))
-	printUsage := root.UsageFunc()
+	printUsage, printHelp := root.UsageFunc(), root.HelpFunc()
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
-		var sections []string
-		for _, group := range FlagGroups(cmd) {
-			sections = append(sections, group.String())
-		}
-		cmd.Annotations = map[string]string{"flags": strings.Join(sections, "\n\n")}
+		annotate(cmd, "flags", flagsHelp(cmd))
 		return printUsage(cmd)
 	})
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		if wantsShortHelp(cmd) {
+			cmd.Long, _, _ = strings.Cut(cmd.Long, "\n\n")
+		}
+		printHelp(cmd, args)
+	})
+}
+
+func flagsHelp(cmd *cobra.Command) string {
+	if wantsShortHelp(cmd) {
+		return commonFlagsHelp(cmd)
+	}
+	var sections []string
+	for _, group := range FlagGroups(cmd) {
+		sections = append(sections, group.String())
+	}
+	return strings.Join(sections, "\n\n")
 }

@@ -301,6 +301,11 @@ func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Dependency flags", "project", "include", "exclude", "requirements", "python",
 		"packages", "spark-version")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags", "wait", "output")
+	common := []string{"project", "requirements", "packages", "conf", "executor-memory", "secret", "chdir", "wait"}
+	if cmd.Name() == "restart" {
+		common = append(common, "reset")
+	}
+	cmdutil.ShortenHelp(cmd, common...)
 }
 
 // bindSharedOptions adds those flags of `hearth spark submit` that also apply to a server. Each appends to conf.

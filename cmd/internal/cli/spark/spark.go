@@ -61,17 +61,17 @@ func newSparkSubmit(s cmdutil.Streams) *cobra.Command {
 		Short: "Run a PySpark script, a notebook, a SQL file or a Spark jar as a job",
 		Long: `Run a Spark application with its driver on a worker, print its output, and exit
 with its exit code. Unlike spark-submit, this supports Python in cluster mode and
-needs no local Java or Spark.
+needs no local Java or Spark. Put all flags before APPLICATION, because what
+follows it goes to your program.
 
 The command line is that of spark-submit. Options override --conf, which
 overrides the properties files. Without --properties-file, spark-defaults.conf
 is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
 the job receives only the variables of --env and --env-file. The cluster's defaults
 ("hearth settings get") apply to the properties that you do not set. Lists such as
---packages and --secret add to those defaults, and "" clears a list. The rarer
-options of spark-submit, such as --repositories, --status and --kill, are
-accepted too. Settings for YARN or Kubernetes are translated if they have an exact
-equivalent, and otherwise cause a warning.
+--packages and --secret add to those defaults, and "" clears a list. Settings for
+YARN or Kubernetes are translated if they have an exact equivalent, and otherwise
+cause a warning.
 
 APPLICATION is a Python file, a Jupyter notebook, a jar, a .sql file, or with -m a
 Python module. With --project, the job starts in a copy of that directory, and has
@@ -172,7 +172,7 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	}
 }
 
-// groupSparkFlags arranges the help of `hearth spark submit`, and hides the rare options of spark-submit.
+// groupSparkFlags arranges the help of `hearth spark submit`, and hides the options that do nothing here.
 func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Application flags",
 		"module", "class", "name", "conf", "chdir", "scratch", "properties-file", "spark-version",
@@ -191,12 +191,12 @@ func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
 		"retries", "supervise", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	submit.GroupRecurringFlags(cmd, s)
-	rare := []string{
-		"deploy-mode", "remote", "status", "kill", "extra-properties-file", "load-spark-defaults",
-		"exclude-packages", "repositories",
-		"driver-default-class-path", "driver-library-path",
-	}
-	for _, name := range slices.AppendSeq(rare, maps.Keys(ignoredSparkOptions())) {
+	cmdutil.GroupFlags(cmd, "Rarer flags of spark-submit",
+		"repositories", "exclude-packages", "extra-properties-file", "load-spark-defaults",
+		"driver-default-class-path", "driver-library-path", "deploy-mode", "status", "kill")
+	cmdutil.ShortenHelp(cmd, "project", "requirements", "packages", "class", "conf", "executor-memory",
+		"env", "secret", "chdir", "name", "schedule", "detach")
+	for _, name := range slices.AppendSeq([]string{"remote"}, maps.Keys(ignoredSparkOptions())) {
 		cmd.Flags().Lookup(name).Hidden = true
 	}
 }

@@ -40,10 +40,8 @@ func NewRun(s cmdutil.Streams) *cobra.Command {
 ":::", or are read line by line from the files after "::::" or from stdin.
 With several sources, every combination is run; ":::+" and "::::+" instead pair
 their inputs with those of the previous source. Flags must precede COMMAND.
-
 These placeholders are replaced and quoted as needed. If COMMAND has none, the
 input is appended.
-
   {}     input                           {#}    task number
   {.}    input without extension         {%}    slot number, from 1 to --jobs
   {/}    base name                       {2}    second source or column
@@ -70,7 +68,7 @@ timed out, 126 if it could not start or return a file). Other codes are 130
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args) },
 	}
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		err = fmt.Errorf("%w; see hearth run --help for the supported subset of GNU parallel's flags", err)
+		err = fmt.Errorf("%w; see hearth run --help-all for the supported subset of GNU parallel's flags", err)
 		return &cmdutil.ExitError{Code: run.CodeUsage, Err: err}
 	})
 	cmd.Flags().SetInterspersed(false)
@@ -131,6 +129,8 @@ func groupRunFlags(cmd *cobra.Command) {
 		"env", "secret", "chdir", "private-dir", "file", "return")
 	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer")
 	cmdutil.GroupFlags(cmd, cmdutil.ConnectionFlags, "bind", "advertise")
+	cmdutil.ShortenHelp(cmd, "jobs", "cores", "memory", "keep-order", "colsep", "env",
+		"file", "return", "retries", "joblog", "resume-failed", "dry-run")
 }
 
 // options completes f.opts. The error lists all invalid flags.

@@ -175,6 +175,8 @@ func groupSubmitFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"retries", "retry-delay", "max-runtime", "kill-grace", "disconnect")
 	GroupRecurringFlags(cmd, s)
 	cmdutil.GroupFlags(cmd, "Cluster mode flags", "deploy-mode", "supervise", "artifact")
+	cmdutil.ShortenHelp(cmd, "follow", "project", "file", "chdir", "cores", "memory",
+		"env", "secret", "name", "schedule", "retries", "completions", "service")
 }
 
 // spec builds the job's spec. The error lists all invalid flags.
