@@ -47,6 +47,7 @@ nav:
   - Getting started:
       - Welcome: README.md
       - Tutorial: getting-started/tutorial.md
+      - A cluster on your machine: getting-started/local-cluster.md
       - Log in to a cluster: getting-started/log-in.md
       - Move from Standalone or YARN: getting-started/migrate.md
   - User guides:
@@ -77,8 +78,7 @@ nav:
           - Airflow: users/integrations/airflow.md
           - Comet: users/integrations/comet.md
       - Programs without Spark:
-          - Commands, services and Dask: users/batch-jobs.md
-          - Snakemake: users/integrations/snakemake.md
+          - Commands and services: users/batch-jobs.md
   - Operator guides:
       - Install:
           - Plan hosts and network: operators/sizing.md

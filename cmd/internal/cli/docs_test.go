@@ -45,7 +45,7 @@ func commandsIn(text string) []string {
 func TestDocs_UseExistingCommandsAndFlags(t *testing.T) {
 	const top = "../../.."
 	paths := []string{filepath.Join(top, "README.md")}
-	for _, dir := range []string{"docs", "docs/*", "docs/*/*", "deploy"} {
+	for _, dir := range []string{"docs", "docs/*", "docs/*/*", "deploy", "examples/*"} {
 		more, err := filepath.Glob(filepath.Join(top, dir, "*.md"))
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 )
 
 // quickstartHeading is the section of the TLS walkthrough that the test runs.
-const quickstartHeading = "## Try a TLS cluster on one machine"
+const quickstartHeading = "# Try a TLS cluster on one machine"
 
 var (
 	killedLine   = regexp.MustCompile(`Killed +hearth master --data-dir m(\d)`)
@@ -31,7 +31,7 @@ var (
 // namespace.
 func TestDocs_TLSWalkthrough(t *testing.T) {
 	testtier.Long(t)
-	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/enable-security.md"), quickstartHeading, "sh")
+	steps := e2e.DocBlocks(t, e2e.RepoPath("examples/tls-cluster/README.md"), quickstartHeading, "sh")
 	if len(steps) != 4 {
 		t.Fatalf("the quick start has %d blocks, want 4", len(steps))
 	}

@@ -17,7 +17,7 @@ import (
 // The input is a pipe, which holds the program while the test kills a member, the leader and a worker.
 func TestSparkTools_Dask(t *testing.T) {
 	countInMatrix(t, sparkInstalls(t)[0].Version)
-	python, page, dir := e2e.PythonEnv(t, "dask"), e2e.RepoPath("docs/users/batch-jobs.md"), t.TempDir()
+	python, page, dir := e2e.PythonEnv(t, "dask"), e2e.RepoPath("examples/dask/README.md"), t.TempDir()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -239,7 +239,7 @@ func (g *guide) followHistoryLink(t *testing.T, a api.JobView) {
 // Snakemake needs no Spark, but it needs the rig.
 func TestSparkTools_Snakemake(t *testing.T) {
 	countInMatrix(t, sparkInstalls(t)[0].Version)
-	g := newGuide(t, "docs/users/integrations/snakemake.md", "carol")
+	g := newGuide(t, "examples/snakemake/README.md", "carol")
 	g.activate(e2e.PythonEnv(t, "snakemake"))
 	g.storeLogin(t)
 	dir := filepath.Join(g.shared, "workflow")

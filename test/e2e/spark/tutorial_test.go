@@ -67,9 +67,12 @@ func TestSparkTools_ReadmeAndTutorial(t *testing.T) {
 
 	n.save(t, tutorial, "## 2. Submit a job", "report.py")
 	n.follow(t, tutorial, "## 2. Submit a job", 1)
-	n.follow(t, tutorial, "## 3. Ask why it failed", 0)
-	n.follow(t, tutorial, "## 4. Add the library", 0)
+	n.run(t, n.Home, "hearth why report.py", 0, e2e.DocBlocks(t, tutorial, "## 2. Submit a job", "text")[0])
+	n.follow(t, tutorial, "## 3. Add the library", 0)
 	n.run(t, n.Home, `hearth why report.py >why.txt; grep FINISHED why.txt; ! grep "lost about" why.txt`, 0, "") // no note on slowness
+	n.run(t, n.Home, "mkdir shop", 0, "")
+	n.save(t, tutorial, "## 4. Read and write a file", "shop/totals.py")
+	n.follow(t, tutorial, "## 4. Read and write a file", 0)
 	n.follow(t, tutorial, "## 5. Run it every night", 0)
 	notebooks := e2e.RepoPath("docs/users/notebooks.md")
 	for page, heading := range map[string]string{tutorial: "## 6. Use Spark from a notebook", notebooks: "# Use Spark from a notebook"} {
