@@ -104,6 +104,7 @@ public final class ConnectServer {
       conf.set(REDACTION, conf.get(REDACTION) + "|connect.authenticate.token");
     }
     redactRequests(conf);
+    SqlCommands.register(conf);
     boolean adaptsSpark = !isStock && Release.problem() == null;
     boolean adaptsSessions = adaptsSpark && hasSessionInternals();
     if (adaptsSessions) {
@@ -122,6 +123,7 @@ public final class ConnectServer {
     if (adaptsSpark) {
       CatalogWatch watch = new CatalogWatch();
       addCheckRule(builder, session -> watch);
+      addCheckRule(builder, FreshReads::new);
       builder.withExtensions(
           extensions -> {
             extensions.injectPlanNormalizationRule(SessionCaches::new);

@@ -16,12 +16,19 @@ import java.util.regex.Pattern;
  * commands "source" and "!". It drops a line that starts with "--" even from a string, and keeps a
  * comment in the value of SET.
  */
-final class SqlCheck {
-  /** Matches a quoted text, a comment (group 1), or the end of a statement (group 2). */
+public final class SqlCheck {
+  /**
+   * Matches a comment (group 1), the end of a statement (group 2), or a text in which neither
+   * begins: a quoted text, an escaped quote, or the directories of a glob.
+   */
   private static final Pattern TOKEN =
       Pattern.compile(
           "(?s)'(?:[^'\\\\]++|\\\\.)*+'|\"(?:[^\"\\\\]++|\\\\.)*+\"|`[^`]*+`"
+              + "|\\\\['\"]|\\w(?:/\\*)+/"
               + "|(--[^\n]*+|/\\*(?!\\+).*?\\*/)|(;)");
+
+  /** Between two tokens, matches the start of a string or comment that has no end. */
+  private static final Pattern UNCLOSED = Pattern.compile("['\"]|/\\*(?![+/])");
 
   /** Spark 4.3 drops an indented line too. */
   private static final Pattern DROPPED_LINE = Pattern.compile("\n[ \t]*--");
@@ -45,7 +52,7 @@ final class SqlCheck {
   private final Map<String, String> env;
 
   /** The options are those of spark-sql. The system properties include Spark's. */
-  SqlCheck(List<String> options, Properties system, Map<String, String> env) {
+  public SqlCheck(List<String> options, Properties system, Map<String, String> env) {
     this.system = system;
     this.env = env;
     for (String name : system.stringPropertyNames()) {
@@ -66,7 +73,7 @@ final class SqlCheck {
    * Returns what is wrong with a file, to follow its name in a message, or null. Call it for the
    * files in the order in which they run, because a SET statement defines a variable.
    */
-  String problemIn(String text) {
+  public String problemIn(String text) {
     for (Statement parsed : statements(text)) {
       String statement = parsed.code.toString().trim();
       if (parsed.droppedLine > 0) {
@@ -145,6 +152,32 @@ final class SqlCheck {
 
     /** Whether a comment that spark-sql does not drop follows an equals sign. */
     boolean hasCommentInValue;
+
+    /** Whether a string or comment begins in the statement and never ends. */
+    boolean hasUnclosed;
+
+    /** The index of the semicolon, or the length of the text. */
+    int end;
+  }
+
+  /**
+   * Returns the statements of a text as spark-sql finds them before Spark 4.3, with their comments
+   * and without their semicolons. An unclosed string or comment takes the rest of the text.
+   */
+  public static List<String> split(String text) {
+    List<String> pieces = new ArrayList<>();
+    int begin = 0;
+    for (Statement statement : statements(text)) {
+      if (statement.hasUnclosed) {
+        pieces.add(text.substring(begin));
+        break;
+      }
+      if (!statement.code.toString().trim().isEmpty()) {
+        pieces.add(text.substring(begin, statement.end));
+      }
+      begin = statement.end + 1;
+    }
+    return pieces;
   }
 
   private static List<Statement> statements(String text) {
@@ -153,8 +186,10 @@ final class SqlCheck {
     int end = 0;
     for (Matcher m = TOKEN.matcher(text); m.find(end); ) {
       current.code.append(text, end, m.start());
+      current.hasUnclosed |= UNCLOSED.matcher(text).region(end, m.start()).find();
       end = m.end();
       if (m.group(2) != null) {
+        current.end = m.start();
         statements.add(current);
         current = new Statement();
       } else if (m.group(1) == null) {
@@ -166,7 +201,7 @@ final class SqlCheck {
       } else {
         char before = m.start() == 0 ? '\n' : text.charAt(m.start() - 1);
         boolean isBlock = m.group().startsWith("/*");
-        // Without a space before it, the text is more likely a glob, as in /data/*/a*/b.
+        // Without a space before it, the text is more likely a glob, as in /data/*a*/b.
         boolean isKept = Character.isWhitespace(before) && (isBlock || before != '\n');
         if (isKept && !current.hasCommentInValue) {
           current.hasCommentInValue = current.code.indexOf("=") >= 0;
@@ -176,6 +211,7 @@ final class SqlCheck {
       }
     }
     current.code.append(text.substring(end));
+    current.end = text.length();
     statements.add(current);
     return statements;
   }

@@ -28,6 +28,18 @@ class SqlCheckTest {
   }
 
   @Test
+  void splitsLikeSparkSql() {
+    assertEquals(
+        Arrays.asList("a ';' \"\\\";\" `;`", " b -- it's;\n", " /* /* ; */ ; */ c"),
+        SqlCheck.split("a ';' \"\\\";\" `;`; b -- it's;\n;; /* /* ; */ ; */ c; -- d"));
+    assertEquals(
+        Arrays.asList("SET p=/a/*/*/b", "SET q=it\\'s", "c '' /**/"),
+        SqlCheck.split("SET p=/a/*/*/b;SET q=it\\'s;c '' /**/"));
+    assertEquals(Arrays.asList("a", "b 'c;d;"), SqlCheck.split("a;b 'c;d;"));
+    assertEquals(Arrays.asList("a", "/* b;"), SqlCheck.split("a;/* b;"));
+  }
+
+  @Test
   void namesAnUndefinedVariable() {
     assertEquals(
         "uses ${a}, which is not defined: add --hivevar a=VALUE",
