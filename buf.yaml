@@ -16,6 +16,10 @@ lint:
     - RPC_RESPONSE_STANDARD_NAME
     # Services have no suffix (Cluster, Worker), like gRPC's own Health.
     - SERVICE_SUFFIX
+  ignore_only:
+    # Spark has named this package.
+    PACKAGE_VERSION_SUFFIX:
+      - proto/spark
 breaking:
   # The strictest level. The API in proto/cluster may break, but only on purpose
   # (make -C deploy proto-image BREAK=1). tools/check-stored.sh makes no such exception for proto/replog.

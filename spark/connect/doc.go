@@ -8,5 +8,7 @@
 // A server's idle timeout is the master's setting spark.connect_idle_timeout (package config), which template.go
 // passes as an argument to the server's JVM, where ConnectServer.java enforces it by exiting.
 //
+// A [Session] is the client of `hearth sql`, which reaches a server through the proxy like any other client.
+//
 // A finished application's History Server is the same kind of server: see [HistoryTemplate].
 package connect
