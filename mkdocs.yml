@@ -74,7 +74,7 @@ nav:
           - Troubleshooting: users/troubleshooting.md
       - Tools:
           - Jupyter, dbt and sc:// clients: users/integrations/spark-connect.md
-          - JDBC clients: users/integrations/jdbc.md
+          - SQL prompt and BI tools: users/integrations/jdbc.md
           - Airflow: users/integrations/airflow.md
           - Comet: users/integrations/comet.md
       - Programs without Spark:

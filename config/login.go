@@ -60,6 +60,9 @@ func (l Logins) path(name string) string {
 	return filepath.Join(l.dir, name)
 }
 
+// SQLHistoryFile returns where the prompt of `hearth sql` keeps its statements, or "" for the zero value.
+func (l Logins) SQLHistoryFile() string { return l.path("sql_history") }
+
 // Dir returns the directory of a login, which need not exist. name must pass CheckClusterName.
 func (l Logins) Dir(name string) string { return l.path(loginPath(name)) }
 

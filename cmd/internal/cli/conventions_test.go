@@ -69,7 +69,12 @@ func TestConventions_FlagHasOneType(t *testing.T) {
 }
 
 func TestConventions_ShorthandHasOneFlag(t *testing.T) {
-	wantOneValue(t, func(f *pflag.Flag) (string, string) { return f.Shorthand, f.Name })
+	wantOneValue(t, func(f *pflag.Flag) (string, string) {
+		if f.Name == "execute" { // hearth sql has the -e of spark-sql, Beeline and mysql, and no --env
+			return "", ""
+		}
+		return f.Shorthand, f.Name
+	})
 }
 
 // A type does not tell three tries from three retries, so these flags are pinned by their descriptions.

@@ -1,7 +1,7 @@
 // Package cli assembles the hearth command tree and runs it. Each subpackage implements the commands of one subject:
 //
 //   - submit: submit, rerun, run and project
-//   - spark: spark submit, connect and properties
+//   - spark: spark submit, connect and properties, and sql
 //   - job: job, why, wait, kill and usage
 //   - logs, schedule, secret and operator: the command of that name
 //   - login: login, logout, and cluster login, list, use and current

@@ -139,8 +139,8 @@ func addCommands(root *cobra.Command, s cmdutil.Streams, host hostCommands) {
 	run.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return runUsageError(cmd, suggestFlag(cmd, err)) })
 
 	group("everyday", "Everyday commands:",
-		spark.NewSpark(s), submit.NewSubmit(s), job.NewJob(s), logs.NewLogs(s), job.NewWhy(s), job.NewKill(s),
-		cluster.NewStatus(s), login.NewLogin(s))
+		spark.NewSpark(s), spark.NewSQL(s), submit.NewSubmit(s), job.NewJob(s), logs.NewLogs(s), job.NewWhy(s),
+		job.NewKill(s), cluster.NewStatus(s), login.NewLogin(s))
 	group("jobs", "More commands for your jobs:",
 		job.NewWait(s), submit.NewRerun(s), schedule.NewSchedule(s), secret.NewSecret(s), run, job.NewUsage(s),
 		submit.NewProject(s), login.NewLogout(s))

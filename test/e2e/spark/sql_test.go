@@ -15,7 +15,10 @@ import (
 // followSQLGuide needs the catalog and the table of the Iceberg guide.
 func followSQLGuide(t *testing.T, r *rig) {
 	const query, daily, failure = "Run a query", "Fill a table every day", "When a statement fails"
-	g := r.page("docs/users/sql.md")
+	const terminal = "Query from a terminal"
+	g := r.page("docs/users/integrations/jdbc.md")
+	g.wantOutput(t, g.block(t, terminal, "sh"), regexp.QuoteMeta(g.block(t, terminal, "text"))+"$")
+	g = r.page("docs/users/sql.md")
 	r.client.write(t, "/home/ann/top.sql", g.block(t, query, "sql"))
 	g.wantOutput(t, g.block(t, query, "sh")+"echo lines $(wc -l <top.tsv)", regexp.QuoteMeta(g.block(t, query, "text"))+"lines 2\n$")
 	r.client.write(t, "/home/ann/daily.sql", g.block(t, daily, "sql"))
