@@ -148,7 +148,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 
 func TestSparkTools_HistoryServer(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		g := newGuide(t, "docs/operators/spark.md", "carol", s)
+		g := newGuide(t, "examples/history-server/README.md", "carol", s)
 		g.storeLogin(t)
 		g.client.shell(t, "root", "useradd -m -U spark-history\n"+g.block(t, "Create the directory", "sh"))
 		g.client.shell(t, "spark-history", g.block(t, "Start the server", "sh"))
