@@ -1,4 +1,4 @@
-// Package jvm holds the Java and Python code that runs inside Spark's processes. docs/reference/spark-changes.md lists
+// Package jvm holds the Java and Python code that runs inside Spark's processes. docs/internals/spark-changes.md lists
 // what that code changes, and CONTRIBUTING.md says how to work on it. DESIGN.md describes the checks of a job's files.
 //
 // The Java code is a Maven project, whose result is committed as [AgentJar] so that building Hearth needs only Go:

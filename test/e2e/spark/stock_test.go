@@ -21,7 +21,7 @@ import (
 
 const stockOn = sparkconf.Stock + "=true"
 
-// stockDifferences are like intendedDifferences, for sparkconf.Stock and docs/reference/spark-changes.md.
+// stockDifferences are like intendedDifferences, for sparkconf.Stock and docs/internals/spark-changes.md.
 var stockDifferences = []difference{
 	{"has `-Djava.io.tmpdir`, `-Dhadoop.tmp.dir` and `TMPDIR`", `word "-D(java.io.tmpdir|hadoop.tmp.dir)=[^"]*": <none>|variable TMPDIR: `},
 	{"has `HEARTH_` variables", `(variable |property spark.executorEnv.)HEARTH_\w+: <none>`},
@@ -71,7 +71,7 @@ var stockDifferences = []difference{
 func TestStandalone_SameAsStock(t *testing.T) {
 	s := e2e.StandaloneInstall(t)
 	t.Setenv("LC_ALL", "C.UTF-8") // otherwise Java garbles the submitter's arguments
-	wantDocumented(t, "docs/reference/spark-changes.md", stockDifferences)
+	wantDocumented(t, "docs/internals/spark-changes.md", stockDifferences)
 	jar, inputs := scalaJar(t, s, "Probe"), probeInputs(t)
 	standalone, hearth := startStandalone(t, s), startProbeCluster(t, s)
 	c := hearth.hearth
