@@ -106,7 +106,7 @@ func grpcEntries() []entry {
 			return &pb.RunScheduleRequest{Schedule: &pb.ScheduleRef{User: u.name, Name: u.newSchedule()}, Only: true}
 		}},
 		{name: "Schedules.PlanScheduleRun", kind: changes, request: func(u *user) any {
-			return &pb.RunScheduleRequest{Schedule: &pb.ScheduleRef{Name: u.schedule()}, From: "1999-01-01", To: "1999-01-01", DryRun: true}
+			return &pb.RunScheduleRequest{Schedule: &pb.ScheduleRef{User: u.name, Name: u.newSchedule()}, From: "1998-01-01", To: "1999-12-31", Missing: true}
 		}},
 		{name: "Schedules.RunSchedule", kind: changes, request: func(u *user) any { return &pb.ScheduleRef{User: u.name, Name: u.newSchedule()} }},
 		{name: "Schedules.Schedules", kind: lists, request: func(*user) any { return &pb.SchedulesRequest{} }},
@@ -118,7 +118,7 @@ func grpcEntries() []entry {
 
 		{name: "Access.SparkSecret", kind: reads, logs: "an audit line", request: empty},
 		{name: "Access.SetSecret", kind: submits, request: func(u *user) any { return &pb.SetSecretRequest{Name: u.c.unique(), Value: []byte("v")} }},
-		{name: "Access.EndSessions", kind: changes, request: empty},
+		{name: "Access.EndSessions", kind: submits, request: empty}, // it names no object, and acts on the caller's token
 		{name: "Access.DeleteSecrets", kind: changes, request: func(u *user) any {
 			name := u.c.unique()
 			u.check(u.client.SetSecret(u.c.t.Context(), name, "value"))

@@ -75,7 +75,7 @@ func webEntries() []entry {
 		{name: "GET /logs/{job}/{executor}/{stream}/search", kind: findsNothing, request: app},
 		{name: "GET /schedules", kind: lists, request: allRows},
 		{name: "GET /schedules/{user}/{name}", kind: reads, request: schedule},
-		{name: "GET /pipelines/{user}/{name}", kind: lists, request: schedule},
+		{name: "GET /pipelines/{user}/{name}", kind: reads, request: schedule},
 		{name: "GET /pipelines/{user}/{name}/run", kind: findsNothing, request: schedule},
 		{name: "GET /queues", kind: lists, request: plain},
 		{name: "GET /logs/{job}/{executor}/{stream}", kind: findsNothing, request: app},
