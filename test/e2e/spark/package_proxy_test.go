@@ -135,6 +135,12 @@ print("status", SparkContext._jvm.java.net.URL("`+storage+`/storage-after.jar").
 			wantDriverOutput(t, c, job, want)
 		}
 
+		job = submit("", writeScript(t, "builder.py", `
+from pyspark.sql import SparkSession
+builder = SparkSession.builder.master("local[1]").config("spark.jars.packages", "example:secure-builder:1")
+print(builder.getOrCreate().sparkContext.getConf().get("spark.jars"))`))
+		wantDriverOutput(t, c, job, "example_secure-builder-1.jar")
+
 		job = submit("example:plain-sql:1", writeScript(t, "q.sql", "ADD JAR 'ivy://example:secure-later:1';\nLIST JARS;"))
 		wantDriverOutput(t, c, job, "example_plain-sql-1.jar")
 		wantDriverOutput(t, c, job, "example_secure-later-1.jar")
