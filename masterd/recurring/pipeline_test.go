@@ -245,7 +245,7 @@ func (m *pipelineMonth) fill(step, from, to string, missing bool) *api.RunPlan {
 	m.backfills[step] = index
 	for _, due := range dues {
 		for _, other := range m.steps {
-			h, later := m.cell(other, table.Label(due.Period.Key)), other == step || m.follows(other, step)
+			h, later := m.cell(other, table.Label(due.Period.Key)[:10]), other == step || m.follows(other, step)
 			related := later || m.follows(step, other)
 			completes := missing && related
 			if other == step || completes {
