@@ -128,7 +128,7 @@ func (u sqlUser) wantPrompt(t *testing.T) {
 		{"\x1b[A\r", `(?s)\na;\r\nb\r\n.*1 row.*sql> `},
 		{"SELECT dropped\r", "-> "},
 		{"\x03", "sql> "},
-		{"SELECT reflect('java.lang.Thread', 'sleep', id + 3600000) FROM range(0, 1, 1, 1);\r", "0/1 tasks"},
+		{"SELECT reflect('java.lang.Thread', 'sleep', id + 3600000) FROM range(0, 1, 1, 1);\rexit\r", "0/1 tasks"}, // Ctrl-C drops the exit
 		{"\x03", "(?s)canceled the statement.*sql> "},
 		{"SELECT id + 42 FROM range(0, 1, 1, 1);\r", `(?s) 42\r\n.*1 row.*sql> `},
 	} {
@@ -149,6 +149,9 @@ func (u sqlUser) wantLargeResult(t *testing.T) {
 	u.want(t, "200016 0\n", `hearth sql -o csv -e "$1" | awk -F, 'NR > 2 && $1 + 0 <= last { wrong++ } { last = $1 + 0 } END { print NR, wrong + 0 }'`, query)
 	u.want(t, "id\n1\n0\n", `hearth sql -o csv -e "$1"`, // the optimizer does not know that few rows remain
 		"SET spark.sql.adaptive.enabled=false; SET spark.sql.shuffle.partitions=4; SELECT id FROM (SELECT explode(sequence(0, 29999)) id) ORDER BY -id OFFSET 29998")
+	// The LIMIT ends within the third of 10,000 partitions, and the others must not run.
+	u.want(t, "25001 24999\n", `hearth sql -o csv -e "$1" | awk 'END { print NR, $0 }'`,
+		"WITH r AS (SELECT if(id < 100000, id, raise_error('too far')) FROM range(0, 100000000, 1, 10000)) SELECT * FROM r LIMIT 25000")
 	u.want(t, "id\n141\n", `hearth sql -o csv -e 'SELECT id FROM range(0, 100000000, 1, 10000)' | head -1 || echo $?`)
 }
 

@@ -23,13 +23,17 @@ import org.apache.spark.network.BlockTransferService;
 import org.apache.spark.network.buffer.ManagedBuffer;
 import org.apache.spark.network.buffer.NioManagedBuffer;
 import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
 import org.apache.spark.sql.catalyst.plans.logical.CommandResult;
+import org.apache.spark.sql.catalyst.plans.logical.GlobalLimit;
 import org.apache.spark.sql.catalyst.plans.logical.LeafNode;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Offset;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
+import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.classic.Dataset;
+import org.apache.spark.sql.execution.CollectLimitExec;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.storage.BlockId;
 import org.apache.spark.storage.BlockManager;
@@ -49,8 +53,11 @@ import scala.reflect.ClassTag$;
  * fails halfway has sent the client nothing.
  */
 final class ResultBatches implements AutoCloseable {
-  /** Up to this LIMIT, collect is faster, because it stops scanning once it has enough rows. */
-  private static final int FEW_ROWS = 10000;
+  /** Results of up to this many rows are collected, which is faster. */
+  private static final int FEW_ROWS = 100;
+
+  /** The same for rows without strings or other values that can have any size. */
+  private static final int FEW_NARROW_ROWS = 10000;
 
   private static final int FIRST_WAVE = 16;
 
@@ -82,11 +89,21 @@ final class ResultBatches implements AutoCloseable {
   private int nextPartition;
   private int waveSize;
 
+  /** The rows that a LIMIT still allows. */
+  private long remaining = Long.MAX_VALUE;
+
   /** Runs all stages of an adaptive query but the last. Call it within a SQL execution. */
   ResultBatches(QueryExecution query, Format format) {
     this.format = format;
-    rows = rowsOf(query);
-    waveSize = isLargeTable(query.optimizedPlan()) ? 1 : FIRST_WAVE;
+    LogicalPlan unlimited = withoutGlobalLimit(query);
+    if (unlimited == null) {
+      rows = rowsOf(query);
+      waveSize = isLargeTable(query.optimizedPlan()) ? 1 : FIRST_WAVE;
+    } else {
+      rows = Dataset.ofRows(query.sparkSession(), unlimited).queryExecution().toRdd().toJavaRDD();
+      remaining = ((CollectLimitExec) query.sparkPlan()).limit();
+      waveSize = 1;
+    }
     owner = JavaSparkContext.fromSparkContext(rows.context()).broadcast("");
   }
 
@@ -94,8 +111,33 @@ final class ResultBatches implements AutoCloseable {
   static boolean isSmall(QueryExecution query) {
     LogicalPlan plan = query.optimizedPlan();
     Option<Object> maxRows = plan.maxRows();
-    boolean hasFewRows = maxRows.isDefined() && (Long) maxRows.get() <= FEW_ROWS;
-    return hasFewRows || plan instanceof LocalRelation || plan instanceof CommandResult;
+    boolean isNarrow =
+        Arrays.stream(plan.schema().fields()).allMatch(f -> UnsafeRow.isFixedLength(f.dataType()));
+    boolean hasFewRows =
+        maxRows.isDefined() && (Long) maxRows.get() <= (isNarrow ? FEW_NARROW_ROWS : FEW_ROWS);
+    if (hasFewRows || plan instanceof LocalRelation || plan instanceof CommandResult) {
+      return true;
+    }
+    boolean isLimited = query.sparkPlan() instanceof CollectLimitExec last && last.limit() >= 0;
+    return isLimited && withoutGlobalLimit(query) == null;
+  }
+
+  /**
+   * Outside of collect, Spark applies a last LIMIT after it has read and shuffled all partitions,
+   * which loses their order. So the waves apply it instead. Returns null unless the query ends with
+   * such a LIMIT, and with no OFFSET.
+   */
+  private static LogicalPlan withoutGlobalLimit(QueryExecution query) {
+    boolean isPlain =
+        query.sparkPlan() instanceof CollectLimitExec last
+            && last.limit() >= 0
+            && last.offset() == 0;
+    LogicalPlan plan = query.analyzed();
+    LogicalPlan body = plan instanceof WithCTE with ? with.plan() : plan;
+    if (isPlain && body instanceof GlobalLimit limit) {
+      return plan instanceof WithCTE with ? with.withNewPlan(limit.child()) : limit.child();
+    }
+    return null;
   }
 
   /** A client that browses a table wants the first page soon, and may never read another. */
@@ -119,7 +161,7 @@ final class ResultBatches implements AutoCloseable {
 
   /** Reports whether next will run a job. */
   boolean needsJob() {
-    return fetched.isEmpty() && nextPartition < rows.getNumPartitions();
+    return fetched.isEmpty() && remaining > 0 && nextPartition < rows.getNumPartitions();
   }
 
   /**
@@ -138,13 +180,20 @@ final class ResultBatches implements AutoCloseable {
     int end = Math.min(nextPartition + waveSize, rows.getNumPartitions());
     int[] partitions = IntStream.range(nextPartition, end).toArray();
     long share = WAVE_HEAP_BYTES / partitions.length;
-    Render render = new Render(format, share, server.blockManagerId(), owner.id());
+    Render render = new Render(format, remaining, share, server.blockManagerId(), owner.id());
     long largest = 1;
-    for (List<Object> batches : rows.mapPartitions(render).collectPartitions(partitions)) {
+    for (List<Object> rendered : rows.mapPartitions(render).collectPartitions(partitions)) {
+      List<Object> batches = rendered.subList(0, rendered.size() - 1);
+      long count = (Long) rendered.get(batches.size());
+      if (count > remaining) { // a batch cannot be cut, so this partition runs again
+        waveSize = 1;
+        return;
+      }
+      remaining -= count;
+      nextPartition++;
       fetched.addAll(batches);
       largest = Math.max(largest, batches.stream().mapToLong(this::sizeOf).sum());
     }
-    nextPartition = end;
     waveSize = (int) Math.max(1L, Math.min(4L * partitions.length, WAVE_DISK_BYTES / largest));
   }
 
@@ -171,14 +220,39 @@ final class ResultBatches implements AutoCloseable {
     owner.destroy();
   }
 
+  /** Counts rows, and ends after a limit. */
+  private static final class FirstRows implements Iterator<InternalRow> {
+    private final Iterator<InternalRow> all;
+    private final long limit;
+    long count;
+
+    FirstRows(Iterator<InternalRow> all, long limit) {
+      this.all = all;
+      this.limit = limit;
+    }
+
+    @Override
+    public boolean hasNext() {
+      return count < limit && all.hasNext();
+    }
+
+    @Override
+    public InternalRow next() {
+      count++;
+      return all.next();
+    }
+  }
+
   /**
    * Returns the first batches of a partition, up to maxBytes, and then the names of the blocks that
-   * hold the others. Kryo needs no registration for either type.
+   * hold the others, and last the number of rows. Kryo needs no registration for these types.
    */
-  private record Render(Format format, long maxBytes, BlockManagerId server, long broadcastId)
+  private record Render(
+      Format format, long maxRows, long maxBytes, BlockManagerId server, long broadcastId)
       implements FlatMapFunction<Iterator<InternalRow>, Object> {
     @Override
-    public Iterator<Object> call(Iterator<InternalRow> rows) throws IOException {
+    public Iterator<Object> call(Iterator<InternalRow> all) throws IOException {
+      FirstRows rows = new FirstRows(all, maxRows);
       List<Object> batches = new ArrayList<>();
       long bytes = 0;
       while (rows.hasNext()) {
@@ -186,6 +260,7 @@ final class ResultBatches implements AutoCloseable {
         bytes += data.length;
         batches.add(bytes <= maxBytes ? data : upload(data, batches.size()));
       }
+      batches.add(rows.count);
       return batches.iterator();
     }
 

@@ -5,7 +5,7 @@ import java.io.IOException;
 import java.util.Arrays;
 import java.util.Iterator;
 import org.apache.spark.sql.catalyst.InternalRow;
-import org.apache.spark.sql.catalyst.plans.logical.Offset;
+import org.apache.spark.sql.execution.CollectLimitExec;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
 import scala.Option;
@@ -37,8 +37,9 @@ final class SqlResult {
   private static void run(QueryExecution query, SqlRows format, Sink sink)
       throws IOException, InterruptedException {
     // Stock executors lack our classes, so the server then renders one partition at a time.
+    // ResultBatches says why a last LIMIT or OFFSET then needs collect.
     boolean isStock = StockSpark.isChosen(ConnectServer.context.getConf());
-    boolean needsCollect = isStock && query.optimizedPlan() instanceof Offset; // see ResultBatches
+    boolean needsCollect = isStock && query.sparkPlan() instanceof CollectLimitExec;
     if (needsCollect || ResultBatches.isSmall(query)) {
       send(Arrays.asList(query.executedPlan().executeCollect()).iterator(), format, sink);
     } else if (isStock) {
