@@ -3,6 +3,7 @@ package sqlterm
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/hearthd/hearth/internal/atomicfile"
@@ -14,8 +15,11 @@ const (
 	newlineSymbol = "\u2424"
 )
 
+// sensitive follows Spark's default for spark.redaction.regex.
+var sensitive = regexp.MustCompile(`(?i)secret|password|token|access[._]?key`)
+
 // History holds the latest statements of all prompts, and implements term.History. Only its owner can read the
-// file, because a statement may have a password.
+// file, because a statement may have private data.
 type History struct {
 	path     string
 	entries  []string // the oldest first
@@ -36,7 +40,8 @@ func LoadHistory(path string) *History {
 	return h
 }
 
-// Save adds a statement, unless it repeats the last one. After an error, the history stays in memory.
+// Save adds a statement, unless it repeats the last one. A statement that may have a credential stays in memory,
+// as do all statements after an error.
 func (h *History) Save(statement string) error {
 	entry := strings.ReplaceAll(strings.TrimSpace(statement), "\n", newlineSymbol)
 	repeats := h.Len() > 0 && entry == h.entries[h.Len()-1]
@@ -44,7 +49,7 @@ func (h *History) Save(statement string) error {
 		return nil
 	}
 	h.entries = append(h.entries, entry)
-	if h.path == "" {
+	if h.path == "" || sensitive.MatchString(entry) {
 		return nil
 	}
 	err := appendLine(h.path, entry)

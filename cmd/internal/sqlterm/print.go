@@ -24,6 +24,9 @@ type Printer interface {
 // tableSample is the number of rows that decide the widths of a table's columns.
 const tableSample = 1000
 
+// maxColumnWidth keeps one long value from padding all rows to its length. Longer values overflow their column.
+const maxColumnWidth = 120
+
 // NewTable returns a printer of aligned columns. It escapes control characters, and never cuts a value.
 func NewTable(w io.Writer) Printer { return &table{w: w} }
 
@@ -101,7 +104,7 @@ func (t *table) measure() {
 	for i := range t.columns {
 		for _, row := range t.held {
 			for line := range strings.SplitSeq(row[i], "\n") {
-				t.widths[i] = max(t.widths[i], runewidth.StringWidth(line))
+				t.widths[i] = max(t.widths[i], min(runewidth.StringWidth(line), maxColumnWidth))
 			}
 		}
 		rule[i] = strings.Repeat("-", t.widths[i])

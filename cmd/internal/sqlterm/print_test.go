@@ -56,10 +56,22 @@ func TestTable_StreamsAfterItsSample(t *testing.T) {
 	}
 }
 
+func TestTable_OneLongValueDoesNotPadTheOthers(t *testing.T) {
+	var out strings.Builder
+	long := strings.Repeat("x", 5000)
+	p := NewTable(&out)
+	p.Begin([]connect.Column{{Name: "a"}, {Name: "b"}})
+	p.Add([][]connect.Cell{{text(long), text("1")}, {text("y"), text("2")}})
+	p.End()
+	if want := long + "  1\ny" + strings.Repeat(" ", maxColumnWidth-1) + "  2\n"; !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got %q, want it to end with %q", &out, want)
+	}
+}
+
 func TestHistory_KeepsWholeStatementsPrivately(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "hearth", "sql_history")
 	first := LoadHistory(path)
-	for _, statement := range []string{"SELECT 1;\n", "SELECT -- why\n2;\n", "SELECT -- why\n2;\n"} {
+	for _, statement := range []string{"SELECT 1;\n", "SELECT -- why\n2;\n", "SELECT -- why\n2;\n", "SET fs.s3a.SECRET.key=x;"} {
 		if err := first.Save(statement); err != nil {
 			t.Fatal(err)
 		}

@@ -38,12 +38,12 @@ type Prompt struct {
 // NewPrompt returns a prompt that echoes to out.
 func NewPrompt(in *os.File, out io.Writer, history *History) *Prompt {
 	p := &Prompt{in: in, keys: keyReader{Reader: in}, out: out, history: history}
-	p.reset()
+	p.Reset()
 	return p
 }
 
-// reset drops the editor's unfinished line.
-func (p *Prompt) reset() {
+// Reset drops the editor's unfinished line, and the input that it has read ahead.
+func (p *Prompt) Reset() {
 	p.keys.interrupted = false
 	p.editor = term.NewTerminal(struct {
 		io.Reader
@@ -91,7 +91,7 @@ func (p *Prompt) ReadLine(ctx context.Context, prompt string) (string, error) {
 	switch {
 	case errors.Is(err, io.EOF) && p.keys.interrupted:
 		_, _ = io.WriteString(p.out, "^C\r\n")
-		p.reset()
+		p.Reset()
 		return "", ErrInterrupted
 	case err != nil && !errors.Is(err, term.ErrPasteIndicator):
 		_, _ = io.WriteString(p.out, "\r\n")

@@ -60,6 +60,11 @@ func (q *querier) prompt(ctx context.Context) error {
 			continue
 		}
 		err = q.interruptibly(ctx, func(ctx context.Context) error { return q.runIfComplete(ctx, &text, history) })
+		select {
+		case <-interrupts: // the rest of a paste must not run, such as a DROP after a canceled backup
+			reader.Reset()
+		default:
+		}
 		switch {
 		case errors.Is(err, errSQLExit):
 			return nil
