@@ -110,7 +110,8 @@ func interfaces(t *testing.T) []string {
 // commandLines lists cmd, its subcommands and their flags.
 func commandLines(cmd *cobra.Command) []string {
 	unpromised := []string{"hearth run", "hearth operator simulate"}
-	if cmd.Hidden || slices.Contains(unpromised, cmd.CommandPath()) {
+	isInternal := cmd.Hidden && cmd.Name() != "completion"
+	if isInternal || slices.Contains(unpromised, cmd.CommandPath()) {
 		return nil
 	}
 	lines := []string{cmd.CommandPath()}

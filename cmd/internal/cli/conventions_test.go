@@ -52,8 +52,8 @@ func TestConventions_FewTopLevelCommands(t *testing.T) {
 	root := Tree(cmdutil.Streams{})
 	root.InitDefaultHelpCmd()
 	commands := visibleCommands(root)
-	if len(commands) > 31 {
-		t.Errorf("%d top-level commands, want at most 31: put the new one below a noun", len(commands))
+	if len(commands) > 30 {
+		t.Errorf("%d top-level commands, want at most 30: put the new one below a noun", len(commands))
 	}
 	everyday := slices.DeleteFunc(commands, func(cmd *cobra.Command) bool { return cmd.GroupID != root.Groups()[0].ID })
 	if len(everyday) > 9 {

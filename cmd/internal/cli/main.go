@@ -111,6 +111,8 @@ To try it, run "hearth dev". To install a cluster, see "hearth cluster".`,
 	root.SetFlagErrorFunc(usageError)
 	addCommands(root, s, host)
 	root.SetHelpCommand(newHelp(root))
+	// Few people need "completion", and only once, so only the reference lists it.
+	root.CompletionOptions.HiddenDefaultCmd = true
 	root.InitDefaultCompletionCmd() // must exist before usageArgs walks the tree
 	cmdutil.UseFlagGroups(root)
 	usageArgs(root)

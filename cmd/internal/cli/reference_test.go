@@ -44,6 +44,8 @@ func reference() string {
 	new(cmdutil.ClusterFlags).Bind(&common)
 	fmt.Fprintf(&b, "\n## Connection flags\n\n```text\n%s\n```\n", cmdutil.FlagGroups(&common)[0])
 	root := Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard})
+	completion, _, _ := root.Find([]string{"completion"})
+	completion.Hidden = false // only --help omits it
 	flags := divideFlags(root, common.Flags())
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other commands"}) {
 		fmt.Fprintf(&b, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
