@@ -172,6 +172,9 @@ func grpcMethods() (names []string) {
 		if file.Package() == "hearth.api.v1" { // describes HTTP routes
 			return true
 		}
+		if file.Package() == "spark.connect" { // a client's stubs; connectEntry covers the masters' proxy
+			return true
+		}
 		for s := range file.Services().Len() {
 			methods := file.Services().Get(s).Methods()
 			for m := range methods.Len() {
