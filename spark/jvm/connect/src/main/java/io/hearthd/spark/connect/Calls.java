@@ -32,6 +32,10 @@ public final class Calls implements ServerInterceptor, Context.CancellationListe
     if (!header(headers, "hearth-warm-up").isEmpty()) {
       return next.startCall(call, headers);
     }
+    String thrift = header(headers, "hearth-thrift");
+    if (!thrift.isEmpty()) {
+      return new ThriftCalls<>(call, thrift, header(headers, "hearth-user-agent"));
+    }
     if (!ConnectServer.beginCall()) { // the client retries, and that starts the next server
       return end(
           call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));

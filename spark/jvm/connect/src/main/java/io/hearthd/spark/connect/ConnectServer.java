@@ -124,6 +124,7 @@ public final class ConnectServer {
       CatalogWatch watch = new CatalogWatch();
       addCheckRule(builder, session -> watch);
       addCheckRule(builder, FreshReads::new);
+      StreamedResults.install(builder);
       builder.withExtensions(
           extensions -> {
             extensions.injectPlanNormalizationRule(SessionCaches::new);
@@ -239,6 +240,7 @@ public final class ConnectServer {
       }
       pollQueries();
       SessionCaches.sweep(); // frees the executors, also after a session's timeout
+      ThriftCalls.sweep();
       if (stopIfIdle(idleMs)) {
         return;
       }
@@ -247,7 +249,7 @@ public final class ConnectServer {
 
   static void pollQueries() {
     // A query has no call while its client reattaches.
-    if (SparkConnectService.listActiveExecutions().isRight()) {
+    if (SparkConnectService.listActiveExecutions().isRight() || ThriftCalls.isRunningQuery()) {
       markBusy();
     }
     // The class of the values is in another package in Spark 4.0.
@@ -326,7 +328,7 @@ public final class ConnectServer {
     if (!isUsed()) {
       return 0; // the session of the warm-up belongs to no client
     }
-    return activeSessions().size();
+    return activeSessions().size() + ThriftCalls.sessionIds().size();
   }
 
   static synchronized Metadata activity() {

@@ -4,6 +4,7 @@ import io.hearthd.spark.internal.Reflection;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
@@ -54,10 +55,15 @@ final class SessionCaches extends Rule<LogicalPlan> {
     // the session, which has no client, like the clone of a stream.
     if (Reflection.calledBy("CacheManager.cacheQuery")
         && !Reflection.calledBy("CacheManager.cacheQueryInternal")
-        && ConnectServer.activeSessions().containsKey(session)) {
+        && hasClient(session)) {
       claim(session, plan);
     }
     return plan;
+  }
+
+  private static boolean hasClient(String session) {
+    return ConnectServer.activeSessions().containsKey(session)
+        || ThriftCalls.sessionIds().contains(session);
   }
 
   private static synchronized void claim(String session, LogicalPlan plan) {
@@ -74,7 +80,9 @@ final class SessionCaches extends Rule<LogicalPlan> {
       return;
     }
     Map<String, SessionHolderInfo> active = ConnectServer.activeSessions();
-    if (active.isEmpty()) { // this also covers a plan that Spark has rewritten in its cache
+    Set<String> ofTools = ThriftCalls.sessionIds();
+    // This also covers a plan that Spark has rewritten in its cache.
+    if (active.isEmpty() && ofTools.isEmpty()) {
       claims.clear();
       ConnectServer.session().catalog().clearCache();
       return;
@@ -82,7 +90,7 @@ final class SessionCaches extends Rule<LogicalPlan> {
     List<Claim> ended = new ArrayList<>();
     for (Claim claim : claims) {
       claim.wasCached = claim.wasCached || isCached(claim.plan);
-      if (!active.containsKey(claim.session)) {
+      if (!active.containsKey(claim.session) && !ofTools.contains(claim.session)) {
         ended.add(claim);
       }
     }
@@ -129,7 +137,7 @@ final class SessionCaches extends Rule<LogicalPlan> {
   private static Option<SessionHolder> dependentSession(
       LogicalPlan plan, Map<String, SessionHolderInfo> active) {
     for (Claim live : claims) {
-      if (live.plan.exists(part -> part.sameResult(plan))) {
+      if (active.containsKey(live.session) && live.plan.exists(part -> part.sameResult(plan))) {
         return SparkConnectService$.MODULE$
             .sessionManager()
             .getIsolatedSessionIfPresent(active.get(live.session).key());

@@ -30,7 +30,7 @@ public final class Login {
   }
 
   /** Returns a path, or "". As on YARN, local:PATH names a file that the driver's host has. */
-  static String keytabOf(SparkConf conf) {
+  public static String keytabOf(SparkConf conf) {
     return conf.get(KEYTAB, "").replaceFirst("^(local|file):(//)?", "");
   }
 
