@@ -58,6 +58,8 @@ type Config struct {
 
 	// HTTPCertOptional serves the web UI over TLS without requiring a client certificate.
 	HTTPCertOptional bool
+	// ThriftCertOptional does so at least for BI tools, which only a token identifies.
+	ThriftCertOptional bool
 	// PublicURL replaces this master's own address in links to the web UI.
 	PublicURL string
 	// SparkProxy, if it is open, serves the UIs of Spark drivers at /proxy/APP/. It has a port of its own

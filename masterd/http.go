@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -101,6 +102,9 @@ func publicAddr(addr, publicURL string, server *tls.Config) string {
 
 // serveHTTP serves the web UI, JSON API, metrics and health checks until ctx is canceled.
 func (m *Master) serveHTTP(ctx context.Context) error {
+	if m.connectProxy != nil {
+		defer m.connectProxy.Close()
+	}
 	gate := endpoint.WebGate{Policy: m.access}
 	dialSelf := func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }
 	g, ctx := errgroup.WithContext(ctx)
@@ -116,7 +120,7 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 			Dial: m.deps.dial, TLS: m.deps.ClientTLS,
 		},
 	})
-	g.Go(func() error { return m.serveOn(ctx, m.withTLS(m.httpLis), handler) })
+	g.Go(func() error { return m.serveOn(ctx, m.withTLS(m.httpLis), m.withThrift(handler)) })
 	if m.uiLis != nil {
 		g.Go(func() error { return m.serveOn(ctx, noBareErrors{m.withTLS(m.uiLis)}, handler.IsolatedProxy()) })
 	}
@@ -139,7 +143,11 @@ func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Han
 		handler = web.RequireLocalHost(handler, m.cfg.Advertise)
 	}
 	if m.deps.ServerTLS != nil && !m.cfg.HTTPCertOptional {
-		handler = tlsconf.RequireClientCert(handler, healthPaths()...)
+		open := healthPaths()
+		if m.cfg.ThriftCertOptional {
+			open = append(open, connect.ThriftPath, connect.ThriftPath+"/")
+		}
+		handler = tlsconf.RequireClientCert(handler, open...)
 	}
 	srv := &http.Server{
 		Handler:           handler,

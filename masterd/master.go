@@ -29,6 +29,7 @@ import (
 	"github.com/hearthd/hearth/raftnode/store"
 	"github.com/hearthd/hearth/raftnode/transport"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -56,11 +57,13 @@ type Master struct {
 	uiLis      net.Listener // of the isolated reverse proxy, or nil
 	restLis    net.Listener // nil if the Spark REST port is closed
 	connectLis net.Listener // nil if Spark Connect is off
-	voters     *peer.Voters
-	conns      *peer.Pool
-	fsm        *fsm.FSM
-	node       *raftnode.Node
-	goss       *gossip.Gossip
+
+	connectProxy *connect.Proxy // nil if connectLis is
+	voters       *peer.Voters
+	conns        *peer.Pool
+	fsm          *fsm.FSM
+	node         *raftnode.Node
+	goss         *gossip.Gossip
 
 	files     *uploads.Store
 	fileConns *peer.Pool // separate, so that transfers delay no other calls

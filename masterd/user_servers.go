@@ -2,6 +2,7 @@ package masterd
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/hearthd/hearth/masterd/userserver"
 	"github.com/hearthd/hearth/security/limit"
@@ -30,6 +31,18 @@ func (m *Master) wireUserServers() {
 		Client: m.localClient, Conn: m.conns.Get, Dial: m.deps.dial, Log: m.log,
 	})
 	m.views.Yield = m.userServers.Yield
+	if m.connectLis == nil {
+		return
+	}
+	m.connectProxy = connect.NewProxy(connect.Config{
+		Listener:     m.connectLis,
+		TLS:          tlsconf.Optional(m.deps.ServerTLS), // not HTTPTLS, because clients trust only the cluster's CA
+		Cluster:      m.userServers.ConnectCluster(),
+		Dial:         m.deps.dial,
+		StartTimeout: m.cfg.Spark.Connect.Servers.StartTimeout,
+		Limited:      m.limited,
+		Log:          m.log.Named("connect"),
+	})
 }
 
 // servesHistory reports whether this master starts History Servers. If viewers have credentials to protect,
@@ -82,13 +95,13 @@ func (m *Master) serveConnect(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	return connect.NewProxy(connect.Config{
-		Listener:     m.connectLis,
-		TLS:          tlsconf.Optional(m.deps.ServerTLS), // not HTTPTLS, because clients trust only the cluster's CA
-		Cluster:      m.userServers.ConnectCluster(),
-		Dial:         m.deps.dial,
-		StartTimeout: m.cfg.Spark.Connect.Servers.StartTimeout,
-		Limited:      m.limited,
-		Log:          m.log.Named("connect"),
-	}).Run(ctx)
+	return m.connectProxy.Run(ctx)
+}
+
+// withThrift adds the address for BI tools to the web port, unless Spark Connect is off.
+func (m *Master) withThrift(web http.Handler) http.Handler {
+	if m.connectProxy == nil {
+		return web
+	}
+	return m.connectProxy.WithThrift(web)
 }

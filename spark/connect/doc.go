@@ -9,6 +9,7 @@
 // passes as an argument to the server's JVM, where ConnectServer.java enforces it by exiting.
 //
 // A [Session] is the client of `hearth sql`, which reaches a server through the proxy like any other client.
+// BI tools reach the same servers through the web port: see [Proxy.WithThrift].
 //
 // A finished application's History Server is the same kind of server: see [HistoryTemplate].
 package connect

@@ -124,12 +124,20 @@ func peek(r *http.Request) ([]byte, error) {
 func peekUser(r *http.Request) (string, error) {
 	message, err := peek(r)
 	id := field(field(message, userContextField), userIDField)
-	return cmp.Or(safetext.ASCII(string(id[:min(len(id), model.MaxNameBytes)])), anonymousUser), err
+	return unverifiedUser(string(id)), err
+}
+
+// unverifiedUser returns the name under which a client without a token gets its server.
+func unverifiedUser(name string) string {
+	return cmp.Or(safetext.ASCII(name[:min(len(name), model.MaxNameBytes)]), anonymousUser)
 }
 
 // continuesSession reports whether a call makes sense only to a server that its session has used before.
 // If in doubt, it returns false, and Spark decides.
 func continuesSession(r *http.Request) bool {
+	if method := r.Header.Get(thriftHeader); method != "" {
+		return method != openSession
+	}
 	var observedID protowire.Number // client_observed_server_side_session_id
 	switch path.Base(r.URL.Path) {
 	case "ReleaseSession", "ReleaseExecute", "Interrupt", "FetchErrorDetails":

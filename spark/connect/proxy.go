@@ -64,27 +64,33 @@ type Proxy struct {
 	calls     *limit.Pool
 	turns     *limit.Queue
 	transport *http.Transport
+	stop      context.CancelFunc // closes the transport's connections
 	buffers   sync.Pool
 	failed    sync.Map // by Caller.Owner, the *failedStart of the last restartDelay
 }
 
-// NewProxy returns a proxy that serves once Run is called.
+// NewProxy returns a proxy that serves once Run is called. The caller must call Close.
 func NewProxy(cfg Config) *Proxy {
+	running, stop := context.WithCancel(context.Background())
 	return &Proxy{
+		transport: newTransport(running), stop: stop,
 		cfg: cfg, calls: limit.NewPool("Spark Connect calls", maxCalls, cfg.Limited),
 		turns:   limit.NewQueue("Spark Connect calls", cfg.Limited),
 		buffers: sync.Pool{New: func() any { return new([copyBytes]byte) }},
 	}
 }
 
-// Run serves until ctx is done. It then closes all connections, so that clients reattach through another
+// Close closes the connections to the servers. Call it after the web port has closed too: a BI tool repeats a call
+// whose connection breaks, but not one that gets an error.
+func (p *Proxy) Close() { p.stop() }
+
+// Run serves until ctx is done. It then closes its clients' connections, so that they reattach through another
 // master. Call it once.
 func (p *Proxy) Run(ctx context.Context) error {
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	p.transport = newTransport(ctx)
 	heartbeats.Go(func() { p.sendHeartbeats(ctx) })
 	srv := &http.Server{
 		Handler: http.HandlerFunc(p.handle), Protocols: new(http.Protocols), HTTP2: http2Config(requestFrameBytes),
@@ -150,23 +156,11 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	if !strings.HasPrefix(r.URL.Path, servicePath) {
 		return errOtherService
 	}
-	host := limit.HostOf(r)
-	caller, err := p.cfg.Cluster.Authenticate(r)
-	if err != nil {
-		p.turns.PaceDenial(r.Context(), host, limit.RequestCost)
-		return err
-	}
-	if err := connOf(r).Admit(caller.Share); err != nil {
-		return err
-	}
-	release, err := p.calls.Take(caller.Share, 1)
+	caller, release, err := p.admit(r, 1)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if err := p.turns.Pace(r.Context(), caller.Share.Named(host), limit.RequestCost); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	call := r.Clone(ctx)
@@ -186,6 +180,28 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	defer resp.Body.Close()
 	p.respond(w, resp)
 	return nil
+}
+
+// admit authenticates a call, and takes slots from its user's share of maxCalls. Call release unless it fails.
+func (p *Proxy) admit(r *http.Request, slots int) (caller Caller, release func(), err error) {
+	host := limit.HostOf(r)
+	caller, err = p.cfg.Cluster.Authenticate(r)
+	if err != nil {
+		p.turns.PaceDenial(r.Context(), host, limit.RequestCost)
+		return Caller{}, nil, err
+	}
+	if err := connOf(r).Admit(caller.Share); err != nil {
+		return Caller{}, nil, err
+	}
+	release, err = p.calls.Take(caller.Share, slots)
+	if err != nil {
+		return Caller{}, nil, err
+	}
+	if err := p.turns.Pace(r.Context(), caller.Share.Named(host), limit.RequestCost); err != nil {
+		release()
+		return Caller{}, nil, err
+	}
+	return caller, release, nil
 }
 
 // connOf returns the connection of a request, or nil if the listener has no limits.

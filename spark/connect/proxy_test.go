@@ -95,6 +95,7 @@ type rig struct {
 	client    *grpc.ClientConn
 	tasks     sync.WaitGroup
 	proxy     *Proxy
+	stop      context.CancelFunc // ends Run
 	evictions atomic.Int32
 }
 
@@ -110,12 +111,15 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 		r.check(err)
 		listener = limit.Listen(listener, limit.Port{Conns: 16, Bytes: 1 << 20, Observe: func(string, error) { r.evictions.Add(1) }})
 		r.proxy = NewProxy(Config{Listener: listener, TLS: serverTLS, Cluster: &r.cluster, Dial: master.Dial, StartTimeout: time.Second, Log: hclog.NewNullLogger()})
-		r.tasks.Go(func() { _ = r.proxy.Run(t.Context()) })
+		var running context.Context
+		running, r.stop = context.WithCancel(t.Context())
+		r.tasks.Go(func() { _ = r.proxy.Run(running) })
 		r.client, err = grpc.NewClient("passthrough:///"+listener.Addr().String(), grpc.WithContextDialer(r.net.Host("client").Dial),
 			grpc.WithTransportCredentials(credentials.NewTLS(tlsconf.Pinned(pin))), grpc.WithStaticStreamWindowSize(64<<10))
 		r.check(err)
 		t.Cleanup(func() {
 			_ = r.client.Close()
+			r.proxy.Close()
 			r.tasks.Wait()
 			time.Sleep(time.Minute) // for the connections' last timers
 		})

@@ -105,7 +105,7 @@ func sentBy(send func(*cluster, string, any) (int, error), entries []entry) []en
 }
 
 func entriesOf(kinds ...kind) []entry {
-	all := slices.Concat(grpcEntries(), webEntries(), restEntries(), sparkEntries(), []entry{connectEntry()})
+	all := slices.Concat(grpcEntries(), webEntries(), restEntries(), sparkEntries(), []entry{connectEntry(), thriftEntry()})
 	return slices.DeleteFunc(all, func(e entry) bool { return !slices.Contains(kinds, e.kind) })
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 	"github.com/hearthd/hearth/web"
@@ -153,6 +154,32 @@ func webEntries() []entry {
 		entries = append(entries, form)
 	}
 	return overHTTP(sendWeb, entries)
+}
+
+// thriftEntry stands for all calls of BI tools, of which a master decodes only the method.
+func thriftEntry() entry {
+	return entry{name: "POST /cliservice", kind: submits, send: sendThrift, request: func(*user) any { return &wrapperspb.BytesValue{} }}
+}
+
+func sendThrift(c *cluster, _ string, request any) (int, error) {
+	const openSession = "\x80\x01\x00\x01\x00\x00\x00\x0bOpenSession\x00\x00\x00\x01"
+	message := io.MultiReader(strings.NewReader(openSession), bytes.NewReader(request.(*wrapperspb.BytesValue).GetValue()))
+	ctx, cancel := context.WithTimeout(c.t.Context(), callTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+c.master.HTTPAddr()+"/cliservice", message)
+	c.must(err)
+	req.Header.Set("Content-Type", "application/x-thrift")
+	req.SetBasicAuth("bob", c.bob.token.Reveal())
+	resp, err := c.http.RoundTrip(req)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if bytes.Contains(body, []byte("is not ready after")) { // the server was submitted, but there is no worker
+		return len(body), nil
+	}
+	return len(body), cmp.Or(err, fmt.Errorf("%s: %.300q", resp.Status, body))
 }
 
 // overHTTP is sentBy for HTTP. Changes take their data from the body, so they leave long URLs to the reads.

@@ -202,6 +202,8 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		TokensRequired:   c.Access.Tokens == config.TokensRequired,
 		Version:          cmdutil.BuildVersion().Build,
 
+		ThriftCertOptional: c.HTTP.ClientAuth != config.ClientAuthRequire,
+
 		SparkProxy: masterd.SparkPort{
 			Open:     c.Spark.ReverseProxy,
 			Number:   c.Spark.ReverseProxyPort.Number,

@@ -29,8 +29,9 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, name string, cluster
 	}
 	var text strings.Builder
 	p := loginfile.ReadProfile(login.LoginDir())
-	url := cmdutil.WebURL(ctx, s, login, cluster)
-	if url != "" {
+	webURL := cmdutil.WebURL(ctx, s, login, cluster)
+	if webURL != "" {
+		url := webURL
 		replaced := p.Web != "" && url != p.Web
 		if strings.HasPrefix(url, "https:") && p.SignOn == "" { // the link of hearth dev needs no token
 			url += " (paste the token in " + login.TokenFile + ")"
@@ -56,6 +57,7 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, name string, cluster
 				fmt.Fprintf(&text, "That is the address of one master, because %s does not work from here: %v\n",
 					p.Connect, err)
 			}
+			text.WriteString(biURLs(webURL, cluster.Masters))
 			// The masters of hearth dev share one host with the client.
 			if hint := cluster.KeepaliveHint(); hint != "" && name != config.DevCluster {
 				fmt.Fprintf(&text, "%s\n%s\n\n", hint, api.KeepaliveGuide)
