@@ -76,12 +76,17 @@ func (r *rig) packageClient(t *testing.T, user string) *e2e.SparkDriver {
 }
 
 // carrier returns the master through which all clients are connected.
-func (r *rig) carrier(t *testing.T, clients int) (only *rigHost) {
+func (r *rig) carrier(t *testing.T, clients int) *rigHost {
+	t.Helper()
+	return r.carrierAt(t, "15002", clients)
+}
+
+func (r *rig) carrierAt(t *testing.T, port string, clients int) (only *rigHost) {
 	t.Helper()
 	r.await(t, "all clients use one master", func() string {
-		sockets := r.client.shell(t, "root", "ss -Htn state established dport = 15002")
+		sockets := r.client.shell(t, "root", "ss -Htn state established dport = "+port)
 		for _, only = range r.hosts {
-			if len(regexp.MustCompile(regexp.QuoteMeta(only.Addr)+`\]?:15002`).FindAllString(sockets, -1)) == clients {
+			if len(regexp.MustCompile(regexp.QuoteMeta(only.Addr)+`\]?:`+port).FindAllString(sockets, -1)) == clients {
 				return ""
 			}
 		}
