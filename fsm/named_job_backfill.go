@@ -51,8 +51,6 @@ func (t *tx) startBackfill(c *replogv1.Command, old *model.NamedJob, p *replogv1
 	j := t.editNamedJob(old.Key)
 	j.Schedule.Backfill = b
 	if record != nil {
-		j.Schedule.Stopped = slices.DeleteFunc(j.Schedule.Stopped,
-			func(s model.Backfill) bool { return takesOver(b, s) })
 		t.markOwed(j, b, b.Remainder())
 	}
 	t.auditLine(c, "backfill schedule", fmt.Sprintf("%s from %s to %s",
@@ -68,12 +66,6 @@ func periodOr(p *replogv1.Period, wall int64) model.Period {
 	}
 	period.End = max(period.End, period.Key+1)
 	return period
-}
-
-// takesOver reports whether a new backfill does all that a stopped one of the same step has left.
-func takesOver(b *model.Backfill, stopped model.Backfill) bool {
-	lacksLater, lacksEarlier := b.Only && !stopped.Only, stopped.Missing && !b.Missing
-	return b.Next <= stopped.Remainder().Key && stopped.Last <= b.Last && !lacksLater && !lacksEarlier
 }
 
 // markOwed marks what a backfill of j is to run in a period.
@@ -96,37 +88,70 @@ func (t *tx) markOwed(j *model.NamedJob, b *model.Backfill, p model.Period) {
 }
 
 // withoutUnknown returns the parts of some periods for which a record's status is not model.DueUnknown.
-func withoutUnknown(periods []model.Period, record *model.DueRecord) (parts []model.Period) {
-	for _, p := range periods {
-		for _, o := range record.Ranges {
-			if o.Status() != model.DueUnknown || !o.Period.Overlaps(p) {
-				continue
-			}
-			if p.Key < o.Period.Key {
-				parts = append(parts, model.Period{Key: p.Key, End: o.Period.Key})
-			}
-			p.Key = o.Period.End
+func withoutUnknown(periods []model.Period, record *model.DueRecord) []model.Period {
+	for _, o := range record.Ranges {
+		if o.Status() == model.DueUnknown {
+			periods = without(periods, o.Period)
 		}
-		if p.Key < p.End {
-			parts = append(parts, p)
+	}
+	return periods
+}
+
+// without returns the parts of some periods that lie outside of a hole.
+func without(periods []model.Period, hole model.Period) (parts []model.Period) {
+	for _, p := range periods {
+		if p.Key < hole.Key {
+			parts = append(parts, model.Period{Key: p.Key, End: min(p.End, hole.Key)})
+		}
+		if hole.End < p.End {
+			parts = append(parts, model.Period{Key: max(p.Key, hole.End), End: p.End})
 		}
 	}
 	return parts
 }
 
-// clearOwed removes the marks of a backfill from some steps.
-func (t *tx) clearOwed(steps []*model.NamedJob, p model.Period) {
+// clearOwed removes the marks of a backfill that is over from some steps of j's pipeline. It leaves those that another
+// backfill, which is active or has stopped, still needs. An earlier one with Missing has not asked for its repeats.
+func (t *tx) clearOwed(j *model.NamedJob, over *model.Backfill, steps []*model.NamedJob, p model.Period) {
+	others := map[string][]model.Backfill{} // by the steps that they involve
+	for _, holder := range t.pipeline(j) {
+		open := slices.Clone(holder.Schedule.Stopped)
+		if b := holder.Schedule.Backfill; b.Active() {
+			open = append(open, *b)
+		}
+		for _, b := range open {
+			for _, step := range t.scopeOf(holder, &b).Involved() {
+				others[step.Key.Name] = append(others[step.Key.Name], b)
+			}
+		}
+	}
 	for _, step := range steps {
-		if step.Schedule.Record.Has(p, isOwed) {
-			t.editNamedJob(step.Key).Schedule.Record.Update(p, func(o model.Outcome) model.Outcome {
-				o.Owed = false
+		if !step.Schedule.Record.Has(p, func(o model.Outcome) bool { return o.Owed }) {
+			continue
+		}
+		all, repeats := []model.Period{p}, []model.Period{p} // where to remove all marks, and those of successes
+		for _, b := range others[step.Key.Name] {
+			all = without(all, b.Remainder())
+			if !b.Missing || over.Missing || b.Index > over.Index {
+				repeats = without(repeats, b.Remainder())
+			}
+		}
+		record := t.editNamedJob(step.Key).Schedule.Record
+		for i, part := range slices.Concat(all, repeats) {
+			record.Update(part, func(o model.Outcome) model.Outcome {
+				o.Owed = o.Owed && i >= len(all) && o.State != model.RunFinished
 				return o
 			})
 		}
 	}
 }
 
-func isOwed(o model.Outcome) bool { return o.Owed }
+// lacksRuns reports whether one of the steps is owed a run in a period, or has failed in it.
+func lacksRuns(steps []*model.NamedJob, p model.Period) bool {
+	lacks := func(o model.Outcome) bool { return o.Owed || o.Job != "" }
+	return p.Key < p.End &&
+		slices.ContainsFunc(steps, func(step *model.NamedJob) bool { return step.Schedule.Record.Has(p, lacks) })
+}
 
 // runnableSteps returns the steps that a backfill of j is to complete, apart from those that a pause keeps from it.
 func (t *tx) runnableSteps(j *model.NamedJob, b *model.Backfill) []*model.NamedJob {
@@ -149,8 +174,8 @@ func (t *tx) advanceBackfill(old *model.NamedJob, p *replogv1.RunSchedule) Resul
 	b := j.Schedule.Backfill
 	if finishes {
 		b.State = model.RunFinished
-		t.clearOwed(t.runnableSteps(j, b), model.Period{Key: b.First, End: b.End})
 		t.settleBackfills(j)
+		t.clearOwed(j, b, t.runnableSteps(j, b), model.Period{Key: b.First, End: b.End})
 		return Result{}
 	}
 	b.Current, b.Next = period.Key, period.Key
@@ -212,30 +237,34 @@ func (t *tx) stopBackfill(j *model.NamedJob, state model.RunState, step string, 
 	t.keepStopped(j, *b)
 }
 
-// keepStopped adds a backfill to Schedule.Stopped, unless it has nothing left.
+// keepStopped adds a backfill to Schedule.Stopped, unless it has nothing left. It takes the place of those that it was
+// continuing, unless it has had to leave out some of their due times.
 func (t *tx) keepStopped(j *model.NamedJob, b model.Backfill) {
-	t.markOwed(j, &b, model.Period{Key: b.Next, End: b.End}) // another backfill may have removed the marks
+	// A run that has ended since the request has removed its mark, but it may have started before, with older code.
+	if b.Next != 0 {
+		t.markOwed(j, &b, model.Period{Key: b.Next, End: b.End})
+	}
 	s := j.Schedule
+	s.Stopped = slices.DeleteFunc(s.Stopped, func(old model.Backfill) bool {
+		passed := model.Period{Key: old.Remainder().Key, End: b.Remainder().Key}
+		return b.TakesOver(old) && !lacksRuns(t.scopeOf(j, &old).Involved(), passed)
+	})
 	s.Stopped = append(s.Stopped, b)
 	s.Stopped = s.Stopped[max(0, len(s.Stopped)-model.MaxStoppedBackfills):]
 	t.settleBackfills(j)
 }
 
-// settleBackfills forgets the stopped backfills of j's pipeline to which nothing is owed any more, whoever has run it.
+// settleBackfills forgets the stopped backfills of j's pipeline that lack no runs any more, whoever has started these.
 // It marks the others as repaired once that is true of the due time at which they have stopped.
 func (t *tx) settleBackfills(j *model.NamedJob) {
 	for _, step := range t.pipeline(j) {
 		var kept []model.Backfill
 		for _, b := range step.Schedule.Stopped {
-			steps := t.runnableSteps(step, &b)
-			owes := func(p model.Period) bool {
-				return slices.ContainsFunc(steps,
-					func(s *model.NamedJob) bool { return s.Schedule.Record.Has(p, isOwed) })
-			}
-			if b.Current != 0 && !owes(b.Current.Alone()) {
+			steps := t.scopeOf(step, &b).Involved()
+			if b.Current != 0 && !lacksRuns(steps, b.Current.Alone()) {
 				b.StoppedBy, b.StoppedByRun = "", ""
 			}
-			if owes(b.Remainder()) {
+			if lacksRuns(steps, b.Remainder()) {
 				kept = append(kept, b)
 			}
 		}
@@ -265,9 +294,10 @@ func (t *tx) changeBackfill(old *model.NamedJob, action model.ScheduleAction) Re
 		t.stopBackfill(j, model.RunStopped, j.Key.Name, "")
 		return Result{}
 	}
-	for _, b := range j.Schedule.Stopped {
-		t.clearOwed(t.scopeOf(j, &b).Involved(), b.Remainder())
-	}
+	dismissed := j.Schedule.Stopped
 	j.Schedule.Stopped = nil
+	for _, b := range dismissed {
+		t.clearOwed(j, &b, t.scopeOf(j, &b).Involved(), b.Remainder())
+	}
 	return Result{}
 }

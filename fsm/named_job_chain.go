@@ -72,6 +72,9 @@ func (v *View) FirstStep(j *model.NamedJob) *model.NamedJob {
 	return j
 }
 
+// EarlierSteps returns all schedules that j runs after, directly or not.
+func (v *View) EarlierSteps(j *model.NamedJob) []*model.NamedJob { return v.readOnly().earlierSteps(j) }
+
 // Pipeline returns all steps of j's pipeline, each after its predecessors.
 func (v *View) Pipeline(j *model.NamedJob) []*model.NamedJob { return v.readOnly().pipeline(j) }
 

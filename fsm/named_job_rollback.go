@@ -56,12 +56,45 @@ func (t *tx) rollBackSchedules(old, now *View) {
 	t.dropStaleHolds()
 }
 
-// keepOutcomesOf enters the latest runs of a schedule in the record of its restored version, which has other times.
+// keepOutcomesOf enters what a schedule has run since a backup in the record of its restored version, which has other
+// times or predecessors. A range of the later record may span days that were not due, so it makes them unknown. Only
+// the failures and the latest entries keep their outcomes.
 func keepOutcomesOf(later, restored *model.NamedJob) {
+	now, record := later.Schedule.Record, restored.Schedule.Record
+	if now == nil {
+		return
+	}
+	set := func(key model.DueKey, o model.Outcome) {
+		record.Update(key.Alone(), func(model.Outcome) model.Outcome { return o })
+	}
+	doubted := model.Outcome{State: model.RunMissed, Cause: model.CauseRestore}
+	// The last range ends at the next due time of the later expression. The restored one may be due before that, and
+	// the clock starts no due time that is in doubt.
+	var end model.DueKey
 	for _, entry := range later.Runs {
-		if entry.ID != "" && entry.State != model.RunActive {
-			entry.Period = entry.Period.Key.Alone()
-			recordEntry(restored, entry)
+		if now.Covers(entry.Period.Key) {
+			end = max(end, entry.Period.Key+1)
+		}
+	}
+	for _, o := range now.Ranges {
+		o.Period.End = max(o.Period.Key+1, min(o.Period.End, end))
+		switch {
+		case o.Job != "":
+			set(o.Period.Key, o)
+		case o.HasRun():
+			record.Update(o.Period, func(was model.Outcome) model.Outcome {
+				if was.State == o.State && was.Cause == o.Cause && was.Owed == o.Owed {
+					return was
+				}
+				return doubted
+			})
+		}
+	}
+	for _, entry := range later.Runs {
+		if o := later.OutcomeOf(entry.Period.Key); o.State == model.RunActive {
+			set(entry.Period.Key, doubted) // the restore may lose the run
+		} else if entry.MayHaveWritten() {
+			set(entry.Period.Key, later.LastOutcomeOf(entry.Period.Key))
 		}
 	}
 }

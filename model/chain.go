@@ -84,6 +84,21 @@ func (b *Backfill) Remainder() Period {
 	return Period{Key: cmp.Or(b.Current, b.Next), End: b.End}
 }
 
+// TakesOver reports whether b was asked for all that a stopped backfill of the same step has left.
+func (b *Backfill) TakesOver(stopped Backfill) bool {
+	lacksLater, lacksEarlier := b.Only && !stopped.Only, stopped.Missing && !b.Missing
+	return b.First <= stopped.Remainder().Key && stopped.Last <= b.Last && !lacksLater && !lacksEarlier
+}
+
+// StoppedBackfills returns Stopped without those that the active backfill is continuing. Such a one shows again if the
+// continuation leaves something out.
+func (s *Schedule) StoppedBackfills() []Backfill {
+	if !s.Backfill.Active() {
+		return s.Stopped
+	}
+	return slices.DeleteFunc(slices.Clone(s.Stopped), s.Backfill.TakesOver)
+}
+
 // Key identifies the entry's first due time. Below feature level 4, it is DueWall.
 func (r Run) Key() DueKey {
 	if r.Period.Key != 0 {

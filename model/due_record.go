@@ -365,8 +365,8 @@ func (r *DueRecord) FailedTimes() (keys []DueKey) {
 	if r == nil {
 		return nil
 	}
-	for _, o := range r.Ranges {
-		if o.Job != "" {
+	for i := range r.Ranges {
+		if o := &r.Ranges[i]; o.Job != "" {
 			keys = append(keys, o.Period.Key)
 		}
 	}

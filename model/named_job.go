@@ -176,7 +176,7 @@ type Schedule struct {
 	Queued []QueuedRun
 	// Backfill is the latest backfill, or nil.
 	Backfill *Backfill
-	// Stopped holds the backfills that have stopped, until they are continued or dismissed. The oldest is first.
+	// Stopped holds the backfills that have stopped, until they are completed or dismissed. The oldest is first.
 	Stopped []Backfill
 	// Record says what has become of each due time. It is nil exactly below feature level 4.
 	Record *DueRecord

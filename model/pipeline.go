@@ -250,11 +250,14 @@ func CheckInput(
 		o := before.OutcomeOf(key)
 		excused := rerun && o.State == ""
 		if o.LacksInput() && !excused {
+			first, missing := step, " --missing"
+			if before.Schedule.Record == nil { // below feature level 4
+				first, missing = before.Key.Name, ""
+			}
 			return RejectNoInput, fmt.Sprintf("%s runs after %s, which has not succeeded for %s (%s): "+
-				"add --only, or run the earlier steps too with "+
-				"`hearth schedule run %s --user %s --for %[3]s --missing`",
+				"add --only, or run the earlier steps too with `hearth schedule run %s --user %s --for %[3]s%[7]s`",
 				step, before.Key.Name, label(key), o.Describe(),
-				safetext.ShellWord(step, "NAME"), safetext.ShellWord(before.Key.Owner, "USER"))
+				safetext.ShellWord(first, "NAME"), safetext.ShellWord(before.Key.Owner, "USER"), missing)
 		}
 	}
 	return RejectNone, ""

@@ -267,7 +267,7 @@ func troubledSchedules(s *Snapshot, owner *api.Reader) (out []api.ScheduleView) 
 		if v.Trouble != nil {
 			v.Queue = v.Trouble.Queue // it decides who may read the reason
 		}
-		for _, b := range j.Schedule.Stopped {
+		for _, b := range j.Schedule.StoppedBackfills() {
 			v.StoppedBackfills = append(v.StoppedBackfills,
 				api.BackfillViewOf(v.Name, &b, model.DueKey.String, model.DueKey.String))
 		}

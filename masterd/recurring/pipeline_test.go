@@ -28,6 +28,8 @@ type cellHistory struct {
 	jobs int
 	// good is set if the last job that wrote has succeeded, and no earlier step has succeeded since.
 	good bool
+	// wrote is like good, but ignores the earlier steps.
+	wrote bool
 	// newInput is set from a predecessor's success until the next start.
 	newInput bool
 	// requests holds the backfills that may still start the cell once, by log index. The value is that of --missing.
@@ -48,6 +50,10 @@ type pipelineMonth struct {
 	// backfills holds the log index of each step's active backfill.
 	backfills map[string]uint64
 	backup    *fsm.View
+	// beforeAtBackup is before at the time of the backup.
+	beforeAtBackup map[string][]string
+	// If reshapes is set, steps get other predecessors, and a restore may undo that or a move of the hour.
+	reshapes bool
 }
 
 func newPipelineMonth(r *scheduleRig, seed int64, level uint32) *pipelineMonth {
@@ -87,6 +93,10 @@ func (m *pipelineMonth) set(name, when string) error {
 	}
 	err := m.act(&replogv1.Command{Principal: "ann", Kind: &replogv1.Command_SetSchedule{SetSchedule: set}}).Err()
 	if err == nil {
+		for _, due := range set.GetTimes().GetCatchUp() {
+			h := m.cell(name, model.DueKey(due.GetPeriod().GetKey()).String())
+			h.newInput = h.newInput || h.jobs == 0
+		}
 		m.before[name] = after
 		if !slices.Contains(m.steps, name) {
 			m.steps = append(m.steps, name)
@@ -190,6 +200,7 @@ func (m *pipelineMonth) observeEnds(v *fsm.View) {
 			continue
 		}
 		h.good, h.owed = found && job.State == model.JobFinished, false
+		h.wrote = h.good
 		for _, step := range m.steps {
 			if later := m.cell(step, c.date); h.good && !m.only[id] && m.follows(step, c.step) {
 				later.good = false
@@ -205,16 +216,18 @@ func (m *pipelineMonth) observeEnds(v *fsm.View) {
 // observeStops withdraws the requests of the backfills that have ended. What they were to repeat is left to --missing.
 func (m *pipelineMonth) observeStops(v *fsm.View) {
 	for step, index := range m.backfills {
-		if j, _ := v.NamedJob(annsJob(step)); j.Schedule.Backfill.Active() {
+		j, _ := v.NamedJob(annsJob(step))
+		if j.Schedule.Backfill.Active() {
 			continue
 		}
+		stopped := j.Schedule.Backfill == nil || j.Schedule.Backfill.State != model.RunFinished // nil after a restore
 		delete(m.backfills, step)
 		for c, h := range m.cells {
 			missing, requested := h.requests[index]
 			delete(h.requests, index)
 			for _, other := range m.steps {
 				affected := other == step || m.follows(other, step)
-				if requested && !missing && affected {
+				if stopped && requested && !missing && affected {
 					m.cell(other, c.date).owed = true
 				}
 			}
@@ -246,7 +259,7 @@ func (m *pipelineMonth) fill(step, from, to string, missing bool) *api.RunPlan {
 	for _, due := range dues {
 		for _, other := range m.steps {
 			h, later := m.cell(other, table.Label(due.Period.Key)[:10]), other == step || m.follows(other, step)
-			related := later || m.follows(step, other)
+			related := later || m.follows(step, other) || m.reshapes // --missing also covers a step that joins later
 			completes := missing && related
 			if other == step || completes {
 				h.requests[index] = missing
@@ -303,16 +316,29 @@ func (m *pipelineMonth) pipelineFault() {
 		m.counts["moves"]++
 		m.stopLeader()
 		m.build([]string{"east", "west"}[n%2], m.randomTime())
-		m.backup = nil // its restore would make the days since unknown
+		if !m.reshapes {
+			m.backup = nil // its restore would make the days since unknown
+		}
 		m.elect()
 	case n < 85 && m.backup != nil:
 		m.counts["restores"]++
 		m.stopLeader()
 		m.install(m.fsm.View().Restored(m.backup, fsm.Rollback{Wall: m.now(), Tick: m.now()}))
+		m.before = maps.Clone(m.beforeAtBackup)
+		for _, h := range m.cells {
+			m.note(h, "restore")
+		}
 		m.observeEnds(m.fsm.View())
+		m.observeStops(m.fsm.View())
+		m.elect()
+	case n < 95 && m.reshapes:
+		m.stopLeader()
+		if m.set("join", []string{"after diamond west", "after west diamond", "after diamond", "after west"}[n%4]) == nil {
+			m.counts["new predecessors"]++
+		}
 		m.elect()
 	case n >= 570:
-		m.backup = m.fsm.View()
+		m.backup, m.beforeAtBackup = m.fsm.View(), maps.Clone(m.before)
 	}
 }
 
@@ -386,9 +412,7 @@ func TestSimPipeline_OneMissingMakesAMonthOfFaultsWhole(t *testing.T) {
 					t.Fatalf("got the plan %+v, want one that completes every day", plan)
 				}
 				total["missing runs"] += plan.RunCount
-				for hours := 0; m.job("join").Schedule.Backfill.Active() && hours < 40*24; hours++ {
-					m.pass(1, false)
-				}
+				m.finishBackfill("join")
 				for day := time.Date(2027, 2, 25, 0, 0, 0, 0, time.UTC); day.Format(time.DateOnly) <= last; day = day.AddDate(0, 0, 1) {
 					for _, step := range m.steps {
 						if h := m.cell(step, day.Format(time.DateOnly)); !h.good {
@@ -414,6 +438,201 @@ func TestSimPipeline_OneMissingMakesAMonthOfFaultsWhole(t *testing.T) {
 		if total[kind] == 0 {
 			t.Errorf("there were no %s", kind)
 		}
+	}
+}
+
+// Such a restore makes days unknown. It must neither repeat a day unasked, nor hide one that is incomplete.
+func TestSimPipeline_RestoreAcrossOtherTimesAndJoinsRepeatsNothing(t *testing.T) {
+	total := map[string]int{}
+	for seed := range int64(testtier.Size(1, 12)) {
+		seed += testtier.FirstSeed(t)
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+				m := newJoinedMonth(r, seed, total)
+				m.reshapes = true
+				m.pass(20*24, true)
+				last := m.daysAgo(0)
+				m.pass(6*24, false)
+				for _, step := range []string{"west", "diamond", "join"} {
+					m.fill(step, "2027-03-01", last, true)
+					m.finishBackfill(step)
+				}
+				for c, h := range m.cells {
+					key := model.KeyOfScheduledTime(c.date+"T00:00:00Z", true)
+					if o := m.job(c.step).OutcomeOf(key); o.Status() == model.DueSucceeded && !h.wrote {
+						t.Errorf("%v counts as succeeded:\n%s", c, strings.Join(h.events, ""))
+					}
+				}
+			})
+		})
+	}
+	if total["restores"] == 0 || total["moves"] == 0 || total["new predecessors"] == 0 {
+		t.Errorf("got the faults %v, want restores, moves and new predecessors", total)
+	}
+}
+
+func (m *pipelineMonth) finishBackfill(step string) {
+	for hours := 0; m.job(step).Schedule.Backfill.Active() && hours < 40*24; hours++ {
+		m.pass(1, false)
+	}
+}
+
+func TestSimPipeline_RestoreAcrossAMoveKeepsALongBackfillFromRunningAgain(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC")
+		m.fill("a", "2027-01-01", "2027-01-03", false)
+		m.finishBackfill("a")
+		m.fill("a", "2027-01-01", "2027-01-03", false) // the backup owes a repeat of these days
+		m.change("a", model.ScheduleStopBackfill)
+		backup := m.fsm.View()
+		m.fill("a", "2027-01-01", "2027-02-09", false)
+		m.finishBackfill("a")
+		m.stopLeader()
+		m.build("a", "0 3 * * * in UTC")
+		m.install(m.fsm.View().Restored(backup, fsm.Rollback{Wall: m.now(), Tick: m.now()}))
+		if plan := m.fill("a", "2027-01-01", "2027-02-09", true); plan.RunCount > 0 || len(plan.Unknown) != 1 {
+			t.Errorf("got %+v, want no runs, and the days before the latest entries unknown", plan)
+		}
+	})
+}
+
+func TestSimPipeline_RestoreOfMoreDueDaysRunsTheComingOnes(t *testing.T) {
+	withScheduleRig(t, "2027-02-28T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC")
+		backup := m.fsm.View()
+		m.build("a", "0 2 1 * * in UTC")
+		m.elect()
+		m.pass(24, false)
+		m.stopLeader()
+		m.install(m.fsm.View().Restored(backup, fsm.Rollback{Wall: m.now(), Tick: m.now()}))
+		m.elect()
+		m.pass(48, false)
+		m.wantJobs("a", "2027-03-01", 1, 1, 1)
+	})
+}
+
+func TestSimPipeline_DismissedRepeatDoesNotRunWithAnEarlierBackfill(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC", "b", "after a")
+		m.fill("a", "2027-03-02", "2027-03-03", false)
+		m.finishBackfill("a")
+		m.fill("b", "2027-03-01", "2027-03-03", true)
+		m.change("b", model.ScheduleStopBackfill)
+		m.fill("a", "2027-03-02", "2027-03-03", false)
+		m.change("a", model.ScheduleStopBackfill)
+		m.change("a", model.ScheduleDismissBackfill)
+		m.fill("b", "2027-03-01", "2027-03-03", true)
+		m.finishBackfill("b")
+		m.wantJobs("a", "2027-03-01", 1, 1, 1)
+	})
+}
+
+// wantStopped compares the first date that each stopped backfill of a step has left, and the step that has stopped it.
+func (m *pipelineMonth) wantStopped(step string, want ...string) {
+	m.t.Helper()
+	var got []string
+	for _, b := range m.job(step).Schedule.StoppedBackfills() {
+		got = append(got, fmt.Sprint(b.Remainder().Key, " ", b.StoppedBy))
+	}
+	if !slices.Equal(got, want) {
+		m.t.Errorf("%s has the stopped backfills %q, want %q", step, got, want)
+	}
+}
+
+// killOnceRunning places the job of a step for a date, and kills it.
+func (m *pipelineMonth) killOnceRunning(step, date string) {
+	m.t.Helper()
+	m.passUntilRunning(step, date)
+	m.work(false)
+	m.endRun(step)
+}
+
+func TestSimPipeline_BackfillStaysFlaggedAtAFailureOfItsLastStep(t *testing.T) {
+	for _, to := range []string{"2027-03-02", "2027-03-04"} {
+		withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+			m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+			m.build("a", "0 2 * * * in UTC", "b", "after a")
+			m.fill("a", "2027-03-01", to, false)
+			m.killOnceRunning("b", "2027-03-02")
+			m.wantStopped("a", "2027-03-02 b")
+			m.fill("a", "2027-03-02", to, true)
+			m.wantStopped("a")
+			m.finishBackfill("a")
+			m.wantStopped("a")
+		})
+	}
+}
+
+func TestSimPipeline_BlockedContinuationLeavesTheBackfillFlagged(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC", "b", "after a", "c", "after b")
+		m.fill("a", "2027-03-01", "2027-03-03", false)
+		m.killOnceRunning("a", "2027-03-02")
+		m.change("b", model.SchedulePause)
+		m.fill("a", "2027-03-02", "2027-03-03", true)
+		m.finishBackfill("a")
+		m.wantStopped("a", "2027-03-02 a")
+
+		m.change("b", model.ScheduleResume)
+		m.fill("a", "2027-03-02", "2027-03-03", true)
+		m.killOnceRunning("b", "2027-03-03")
+		m.wantStopped("a", "2027-03-03 b") // the continuation has taken the place of the first
+		m.fill("a", "2027-03-03", "2027-03-03", true)
+		m.finishBackfill("a")
+		m.wantStopped("a")
+		m.wantJobs("c", "2027-03-01", 1, 1, 1)
+	})
+}
+
+func TestSimPipeline_ContinuationWithoutItsInputLeavesTheBackfillFlagged(t *testing.T) {
+	withScheduleRig(t, "2027-03-10T12:00:30Z", func(t *testing.T, r *scheduleRig) {
+		m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+		m.build("a", "0 2 * * * in UTC", "other", "0 2 * * * in UTC", "join", "after a other")
+		m.fill("a", "2027-03-01", "2027-03-02", false)
+		m.killOnceRunning("a", "2027-03-01")
+		m.fill("a", "2027-03-01", "2027-03-02", true)
+		m.finishBackfill("a")
+		m.wantJobs("a", "2027-03-01", 2, 1)
+		m.wantStopped("a", "2027-03-01 a")
+		m.fill("join", "2027-03-01", "2027-03-02", true)
+		m.finishBackfill("join")
+		m.wantStopped("a")
+	})
+}
+
+// At noon, early has run for today, late is still to come, and new has been created too late for today.
+func TestSimPipeline_OtherPredecessorsKeepToday(t *testing.T) {
+	for _, tc := range []struct {
+		from, to string
+		today    int
+	}{
+		{"after late", "after early", 1},
+		{"0 23 * * * in UTC", "after early", 1},
+		{"after early late", "after early", 1},
+		{"after early late", "0 3 * * * in UTC", 1},
+		{"after late", "after early late", 1},
+		{"after early", "after late early", 2}, // its new input runs it again
+		{"after late", "after new", 0},
+	} {
+		withScheduleRig(t, "2027-03-10T00:00:30Z", func(t *testing.T, r *scheduleRig) {
+			m := newPipelineMonth(r, 1, fsm.FeatureLevel4)
+			m.build("early", "0 2 * * * in UTC", "late", "0 23 * * * in UTC", "step", tc.from)
+			m.elect()
+			m.pass(12, false)
+			m.stopLeader()
+			m.build("new", "0 2 * * * in UTC", "step", tc.to)
+			m.elect()
+			m.pass(1, false)
+			if _, trouble := m.job("step").Standing(); trouble.Troubled() != (tc.today == 0) {
+				t.Errorf("%+v: got the trouble %+v", tc, trouble)
+			}
+			m.pass(40, false)
+			m.wantJobs("step", "2027-03-09", 0, tc.today, 1)
+		})
 	}
 }
 

@@ -2,6 +2,7 @@ package recurring
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/cron"
@@ -47,6 +48,8 @@ func PlanSubmission(v *fsm.View, key model.JobKey, set *replogv1.SetSchedule, no
 		_, times.Record.Daily = table.cron.DailyClock()
 		table.keepDates(v, j, set, now)
 		next = max(next, set.GetAdvance().GetNextDueWall())
+	} else if j != nil {
+		table.keepDatesOfStep(v, j, related[1:], set, now)
 	}
 	set.Times.Daily, set.Times.NextKey = times.Record.Daily, int64(table.Key(next))
 	return nil
@@ -93,25 +96,74 @@ func (t Timetable) keepDates(v *fsm.View, j *model.NamedJob, set *replogv1.SetSc
 			advance.NextDueWall = t.following(advance.GetNextDueWall())
 		}
 	}
-	old, err := NewTimetable(v.FirstStep(j)) // j may have been a later step
-	if err != nil {
-		return
-	}
-	due := max(old.schedule.NextDueWall, old.Next(now))
-	if !j.Schedule.Paused && j.Schedule.NextDueWall <= now {
+	dates := comingDates(v, j, now)
+	if old, err := NewTimetable(j); err == nil && !j.Schedule.Paused && j.Schedule.NextDueWall <= now {
 		passing, pending := old.due(now)
 		if pending != 0 && t.cron.HasDate(old.Key(pending).Time()) {
-			advance.Passed, due = passing.GetPassed(), pending
+			advance.Passed, dates = passing.GetPassed(), append([]model.DueKey{old.Key(pending)}, dates...)
 		}
 	}
-	for range maxMovedDates {
-		moved := t.DueOf(old.Key(due))
-		if moved.Wall <= now && t.cron.HasDate(moved.Period.Key.Time()) {
-			set.Times.CatchUp = append(set.Times.CatchUp,
-				&replogv1.QueuedRun{Wall: moved.Wall, Period: t.ToProto(moved.Period)})
+	for _, date := range dates {
+		if t.DueOf(date).Wall <= now {
+			t.catchUp(set, date)
 		}
-		due = old.following(due)
 	}
+}
+
+// keepDatesOfStep is keepDates for a command that gives j other predecessors, which are due at the times of t. If they
+// are done with a date for which j was still to run, nothing would start j. So j catches up, or records that its input
+// is missing. A predecessor is nil if it does not exist.
+func (t Timetable) keepDatesOfStep(
+	v *fsm.View, j *model.NamedJob, predecessors []*model.NamedJob, set *replogv1.SetSchedule, now int64,
+) {
+	if !t.daily() || !j.Schedule.Record.Daily || slices.Contains(predecessors, nil) {
+		return
+	}
+	for _, date := range comingDates(v, j, now) {
+		isOpen := func(before *model.NamedJob) bool {
+			status := before.OutcomeOf(date).Status()
+			settled := status == model.DueSucceeded || status == model.DueFailed || status == model.DueNotRun
+			toCome := slices.ContainsFunc(firstSteps(v, before),
+				func(first Timetable) bool { return first.Key(first.schedule.NextDueWall) <= date })
+			return toCome || !settled
+		}
+		if !slices.ContainsFunc(predecessors, isOpen) {
+			t.catchUp(set, date)
+		}
+	}
+}
+
+// catchUp lets a command queue a date, if t is due on it. The FSM leaves out a date that has run.
+func (t Timetable) catchUp(set *replogv1.SetSchedule, date model.DueKey) {
+	if due := t.DueOf(date); t.cron.HasDate(date.Time()) {
+		queued := &replogv1.QueuedRun{Wall: due.Wall, Period: t.ToProto(due.Period)}
+		set.Times.CatchUp = append(set.Times.CatchUp, queued)
+	}
+}
+
+// comingDates returns the next dates that are still to reach a daily schedule. A join waits for its last first step.
+func comingDates(v *fsm.View, j *model.NamedJob, now int64) (dates []model.DueKey) {
+	for _, first := range firstSteps(v, j) {
+		due := max(first.schedule.NextDueWall, first.Next(now))
+		for range maxMovedDates {
+			dates, due = append(dates, first.Key(due)), first.following(due)
+		}
+	}
+	slices.Sort(dates)
+	return slices.Compact(dates)
+}
+
+// firstSteps returns the timetables of the steps without a predecessor that j runs after, or that of j if it is one.
+func firstSteps(v *fsm.View, j *model.NamedJob) (tables []Timetable) {
+	for _, step := range append(v.EarlierSteps(j), j) {
+		if step.Schedule.After != "" {
+			continue
+		}
+		if table, err := NewTimetable(step); err == nil {
+			tables = append(tables, table)
+		}
+	}
+	return tables
 }
 
 // Submit returns the advance that gives a job a cron expression. j is nil if the job has no schedule yet. If the times
