@@ -141,7 +141,7 @@ type ChainCell struct {
 	Status model.DueStatus `json:"status"`
 	// State is that of the model.Outcome. It is empty if the step has neither a run nor a reason.
 	State model.RunState `json:"state"`
-	// ID is empty if there is no job, or if the schedule no longer lists it. ElapsedMs is then 0.
+	// ID is empty if there is no job, or if a successful one has left the history. ElapsedMs is then 0.
 	ID        model.JobID `json:"id"`
 	Reason    string      `json:"reason"`
 	ElapsedMs int64       `json:"elapsed_ms"`

@@ -198,28 +198,67 @@ func (g *grid) view(keys []model.DueKey) api.ChainView {
 }
 
 func (g *grid) rows(keys []model.DueKey) []api.ChainRow {
-	rows := []api.ChainRow{}
+	rows, unlisted := []api.ChainRow{}, map[string]map[model.DueKey]*api.ChainCell{}
 	for _, key := range keys {
 		row := api.ChainRow{Due: g.table.Label(key), DueAt: g.table.FormatKey(key)}
+		row.Cells = make([]api.ChainCell, len(g.steps))
 		statuses := make(map[string]model.DueStatus, len(g.steps))
-		for _, step := range g.steps {
-			cell := g.cell(step, key, statuses)
-			row.Cells, statuses[step.Key.Name] = append(row.Cells, cell), cell.Status
+		for i, step := range g.steps {
+			name, cell := step.Key.Name, &row.Cells[i]
+			*cell = g.cell(step, key, statuses)
+			statuses[name] = cell.Status
+			if cell.Status == model.DueSucceeded && cell.ID == "" {
+				if unlisted[name] == nil {
+					unlisted[name] = map[model.DueKey]*api.ChainCell{}
+				}
+				unlisted[name][key] = cell
+			}
 		}
 		rows = append(rows, row)
 	}
+	if len(unlisted) > 0 {
+		g.findSuccesses(unlisted, slices.Min(keys))
+	}
 	return rows
+}
+
+// findSuccesses gives the cells whose runs the steps no longer list their latest successful jobs from the history.
+// cells is by step and due time, and earliest is not after any of these times.
+func (g *grid) findSuccesses(cells map[string]map[model.DueKey]*api.ChainCell, earliest model.DueKey) {
+	head := g.steps[0]
+	since := earliest.Time().Add(-model.Day).UnixMilli() // a local date begins before that in UTC
+	for rec := range g.v.History {
+		if len(cells) == 0 || rec.EndedWall < since {
+			return
+		}
+		isOwn := rec.Principal == head.Key.Owner && rec.Verified == head.Key.Verified && rec.Driver == ""
+		if !isOwn || cells[rec.Name] == nil || rec.Outcome() != model.JobFinished {
+			continue
+		}
+		key := model.KeyOfScheduledTime(rec.ScheduledTime, earliest.IsDate())
+		if cell := cells[rec.Name][key]; cell != nil {
+			cell.ID, cell.ElapsedMs = rec.ID, g.elapsed(rec.StartedWall, rec.EndedWall)
+			delete(cells[rec.Name], key)
+		}
+		if len(cells[rec.Name]) == 0 {
+			delete(cells, rec.Name)
+		}
+	}
+}
+
+func (g *grid) elapsed(startedWall, endedWall int64) int64 {
+	if startedWall == 0 {
+		return 0
+	}
+	return max(0, cmp.Or(endedWall, g.now)-startedWall)
 }
 
 // cell describes a step for a due time. earlier has the statuses of its predecessors.
 func (g *grid) cell(j *model.NamedJob, key model.DueKey, earlier map[string]model.DueStatus) api.ChainCell {
 	o := j.OutcomeOf(key)
 	cell := api.ChainCell{Status: o.Status(), State: o.State, ID: o.Job, Reason: o.Describe()}
-	if entry, ok := j.EntryOf(o); ok {
-		cell.ID = entry.ID
-		if entry.StartedWall != 0 {
-			cell.ElapsedMs = max(0, cmp.Or(entry.EndedWall, g.now)-entry.StartedWall)
-		}
+	if entry, ok := g.entryOf(j, o); ok {
+		cell.ID, cell.ElapsedMs = entry.ID, g.elapsed(entry.StartedWall, entry.EndedWall)
 		if entry.Reason != "" && entry.State != model.RunFinished {
 			owner := api.Ownership{User: j.Key.Owner, Queue: entry.Queue}
 			cell.Reason = g.who.Reason(owner, explain.NameWorkers(g.v, entry.Reason))
@@ -231,6 +270,22 @@ func (g *grid) cell(j *model.NamedJob, key model.DueKey, earlier map[string]mode
 		}
 	}
 	return cell
+}
+
+// entryOf is NamedJob.EntryOf. For a failure that the step no longer lists, it makes an entry from the history.
+func (g *grid) entryOf(j *model.NamedJob, o model.Outcome) (model.Run, bool) {
+	entry, ok := j.EntryOf(o)
+	if ok || o.Job == "" {
+		return entry, ok
+	}
+	rec, ok := g.v.HistoryRecord(o.Job)
+	if !ok {
+		return entry, false
+	}
+	return model.Run{
+		ID: rec.ID, State: o.State, Reason: rec.Reason, Queue: rec.Queue,
+		StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
+	}, true
 }
 
 // expected says what a step that has not run for a due time is waiting for, or lacks. It returns "" if o says it all.
@@ -273,7 +328,7 @@ func backfillView(j *model.NamedJob, b *model.Backfill, table recurring.Timetabl
 
 func stoppedBackfills(j *model.NamedJob, table recurring.Timetable) []api.BackfillView {
 	views := []api.BackfillView{}
-	for _, b := range j.Schedule.Stopped {
+	for _, b := range j.Schedule.StoppedBackfills() {
 		views = append(views, backfillView(j, &b, table))
 	}
 	return views
