@@ -25,7 +25,8 @@ type SetScheduleRequest struct {
 	AlsoAfter []string
 }
 
-// JoinLevel is the feature level that SetScheduleRequest.AlsoAfter needs.
+// JoinLevel is the feature level that SetScheduleRequest.AlsoAfter needs, as do RunScheduleRequest.Missing and
+// model.ScheduleStopBackfill.
 const JoinLevel = 4
 
 // SetScheduleResponse describes the schedule after the change.

@@ -199,6 +199,10 @@ func (s *ScheduleService) ChangeSchedule(
 		}
 		return &replogv1.Command{Kind: &replogv1.Command_ChangeSchedule{ChangeSchedule: change}}, nil
 	})
+	if action == model.ScheduleStopBackfill && command.IsRejected(err, model.RejectFeatureLevel) {
+		return model.RejectFeatureLevel.Err("stop-backfill needs feature level 4: until an operator runs " +
+			"`hearth operator upgrade finalize`, pause the schedule to stop its backfill, and then resume it")
+	}
 	return err
 }
 

@@ -9,7 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/test/testcluster"
 )
 
 func TestSimChain_FailureRepairAndBackfill(t *testing.T) {
@@ -76,6 +80,7 @@ func TestSimChain_MissingRunsOnlyWhatHasNotSucceeded(t *testing.T) {
 			"^1999-12-20 to 1999-12-22 rates, report\n1999-12-23 to 1999-12-24 orders, rates, report\n12 runs for 5 due times")
 		s.match("schedule run report --missing"+week, cmdutil.ExitFailed, "stopped at 1999-12-20", "to continue")
 
+		s.match("schedule show report -o wide", 0, "for which report is FAILED", "^to continue .*--from 1999-12-20 --to 1999-12-24")
 		s.match(submit+"report --after orders --after rates -- sleep 1", 0)
 		s.match("schedule run report --for 1999-12-20 --wait", 0)
 		s.match("status -o wide", 0, "SCHEDULE_FAILING report .*backfill has stopped at 1999-12-20 .*repaired", "--from 1999-12-21")
@@ -127,6 +132,45 @@ func TestSimChain_LatestDueTimeStaysFailed(t *testing.T) {
 
 		s.match(submit+"monrovia --schedule @daily --time-zone Africa/Monrovia -- fail 7", 0) // its offset had seconds
 		s.match("schedule run monrovia --from 1971-01-01 --to 1971-01-03", cmdutil.ExitFailed, `stopped at 1971-01-01 \(1 of 3\)`)
+	})
+}
+
+func TestSimChain_HintsAtLevel3NameCommandsThatItAccepts(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, _ *masterd.Config, d *masterd.Deps) { d.MaxFeatureLevel = fsm.FeatureLevel3 }
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		const submit, backfill = "submit --private-dir --name ", "schedule run a --from 1999-12-21 --to 1999-12-23"
+		s.match(submit+"a --schedule @daily -- fail 7", 0)
+		s.match(submit+"b --after a -- true", 0)
+		s.match(backfill, cmdutil.ExitFailed, "to continue.*--from 1999-12-21 --to 1999-12-23`")
+		s.match("schedule run b --for 1999-12-21", cmdutil.ExitRejected, "`hearth schedule run a --user \\S+ --for 1999-12-21`")
+		s.match(submit+"a --schedule @daily -- sleep 600", 0)
+		s.match(backfill+" --timeout 5s", cmdutil.ExitTimeout, "`hearth schedule pause a`")
+		s.match("schedule stop-backfill a", cmdutil.ExitRejected, "pause the schedule")
+	})
+}
+
+func TestSimChain_GridFindsUnlistedRunsInTheHistory(t *testing.T) {
+	runJobs(t, func(t *testing.T, s *simCLI) {
+		const submit = "submit --private-dir --name "
+		s.match(submit+"a --schedule @daily -- sleep 2", 0)
+		s.match(submit+"b --after a -- fail 7", 0)
+		s.match("schedule run a --from 1999-12-31 --to 1999-12-31", cmdutil.ExitFailed)
+		s.match(submit+"b --after a -- true", 0)
+		s.match("schedule run a --for 2000-01-01 --wait", 0)
+		time.Sleep(5 * time.Second)
+		s.match("schedule run a --from 1999-11-01 --to 1999-12-01", 0)
+		v, err := s.c.Client().Schedule(t.Context(), api.ScheduleRef{Name: "a"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		row := v.Chain.Rows[1]
+		if a, b := row.Cells[0], row.Cells[1]; row.Due != "1999-12-31" || a.ID == "" || a.ElapsedMs < 2000 || !strings.Contains(b.Reason, "7") {
+			t.Errorf("got %+v, want the job and the duration of a, and the reason of b", row)
+		}
 	})
 }
 

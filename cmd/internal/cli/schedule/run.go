@@ -90,7 +90,7 @@ func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req ap
 	needsJob := f.Follow || f.KillOnInterrupt
 	if needsJob && !req.DryRun {
 		return cmdutil.Usagef("a backfill has many jobs, so it takes no --follow or --kill-on-interrupt; " +
-			"read a run's output with `hearth logs`, and stop the backfill with `hearth schedule stop-backfill`")
+			"read a run's output with `hearth logs`")
 	}
 	c, err := f.Cluster.Connect(cmd, s)
 	if err != nil {
@@ -113,6 +113,8 @@ func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req ap
 		}
 		return reportLeftOut(out, plan, req)
 	}
+	status, err := c.Status(requestCtx) // only for the hints
+	belowLevel4 := err == nil && status.FeatureLevel < api.JoinLevel
 	v, err := readBackfill(ctx, c, req.Schedule, resp.Index)
 	if err == nil {
 		printBackfillStart(out, v.Backfill, plan)
@@ -121,7 +123,7 @@ func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req ap
 		v, err = awaitBackfill(ctx, c, out, v, req.Schedule)
 	}
 	if err != nil {
-		return backfillAborted(err, req.Schedule.Name)
+		return backfillAborted(err, req.Schedule, belowLevel4)
 	}
 	if err := f.Out.Print(s.Out, v, func(io.Writer) error { return nil }); err != nil {
 		return err
@@ -130,7 +132,7 @@ func backfill(cmd *cobra.Command, s cmdutil.Streams, f *submit.WorkFlags, req ap
 	if f.Detach {
 		return leftOut
 	}
-	return cmp.Or(backfillExit(ctx, c, out, v), leftOut)
+	return cmp.Or(backfillExit(ctx, c, out, v, belowLevel4), leftOut)
 }
 
 // readBackfill returns a schedule whose backfill is the one with a log index.
@@ -170,7 +172,14 @@ func awaitBackfill(
 }
 
 // backfillAborted explains an error after the start of a backfill.
-func backfillAborted(err error, name string) error {
+func backfillAborted(err error, ref api.ScheduleRef, belowLevel4 bool) error {
+	stop, arguments := model.ScheduleStopBackfill, safetext.ShellWord(ref.Name, "NAME")
+	if belowLevel4 {
+		stop = model.SchedulePause
+	}
+	if ref.User != "" {
+		arguments += " --user " + safetext.ShellWord(ref.User, "USER")
+	}
 	code := cmdutil.ExitFault
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -179,12 +188,12 @@ func backfillAborted(err error, name string) error {
 		code, err = cmdutil.ExitKilled, errors.New("interrupted")
 	}
 	err = fmt.Errorf("%w: the backfill may continue; see `hearth schedule show %s`, "+
-		"or stop it with `hearth schedule stop-backfill %[2]s`", err, safetext.ShellWord(name, "NAME"))
+		"or stop it with `hearth schedule %s %[2]s`", err, arguments, stop)
 	return &cmdutil.ExitError{Code: code, Err: err}
 }
 
 // backfillExit reports the end of a backfill, and returns the command's exit code as an error.
-func backfillExit(ctx context.Context, c *cmdutil.Session, w io.Writer, v api.ScheduleView) error {
+func backfillExit(ctx context.Context, c *cmdutil.Session, w io.Writer, v api.ScheduleView, belowLevel4 bool) error {
 	b := v.Backfill
 	if b.Count > 0 || b.Stopped() {
 		_, _ = fmt.Fprintf(w, "hearth: the backfill %s\n", b.Describe())
@@ -196,6 +205,8 @@ func backfillExit(ctx context.Context, c *cmdutil.Session, w io.Writer, v api.Sc
 	if reason != "" && b.Failed() {
 		_, _ = fmt.Fprintf(w, "hearth: %s: %s\n", b.StoppedBy, strings.TrimSpace(reason))
 	}
-	_, _ = fmt.Fprintf(w, "hearth: to continue, use `%s`\n", b.Continuation(v.User))
+	continuation := b.Request(v.User)
+	continuation.Missing = !belowLevel4
+	_, _ = fmt.Fprintf(w, "hearth: to continue, use `%s`\n", continuation.Command())
 	return cmdutil.Exit(cmdutil.ExitFailed)
 }
