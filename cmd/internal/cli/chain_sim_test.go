@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd"
@@ -159,11 +160,11 @@ func TestSimChain_GridFindsUnlistedRunsInTheHistory(t *testing.T) {
 		s.match(submit+"a --schedule @daily -- sleep 2", 0)
 		s.match(submit+"b --after a -- fail 7", 0)
 		s.match("schedule run a --from 1999-12-31 --to 1999-12-31", cmdutil.ExitFailed)
-		s.match(submit+"b --after a -- true", 0)
+		s.match(submit+"b --after a -- sleep 1", 0)
 		s.match("schedule run a --for 2000-01-01 --wait", 0)
 		time.Sleep(5 * time.Second)
 		s.match("schedule run a --from 1999-11-01 --to 1999-12-01", 0)
-		v, err := s.c.Client().Schedule(t.Context(), api.ScheduleRef{Name: "a"})
+		v, err := s.c.Client().Schedule(t.Context(), api.ScheduleRef{User: client.UserName(), Name: "a"})
 		if err != nil {
 			t.Fatal(err)
 		}
