@@ -177,6 +177,9 @@ func (m *pipelineMonth) observeJobs(before, after *fsm.View, cmd *replogv1.Comma
 		}
 		// A rerun may repeat a run that had no input either.
 		excused := cmd.GetRerun() != nil && m.cell(step, c.date).jobs == 0
+		if j, _ := before.NamedJob(annsJob(step)); m.reshapes && h.owed { // a user may ask for a run on unknown input
+			excused = excused || j.OutcomeOf(model.KeyOfScheduledTime(job.Spec.ScheduledTime, true)).Status() == model.DueUnknown
+		}
 		if adjacent && earlier && !m.cell(step, c.date).good && !excused {
 			fail("without its input from " + step)
 		}
