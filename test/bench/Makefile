@@ -71,6 +71,9 @@ greedy: build netns-tools install-spark ## a query beside hogs; needs root and c
 connect: build rig-tools install-spark ## Spark Connect through a master; needs root (ONLY=start, queries or width)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestConnect_Benchmark$$/$(ONLY)'
 
+thrift: build rig-tools install-spark ## a BI tool's queries through a master, against Spark's Thrift server; needs root
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestThrift_Benchmark$$'
+
 SHARING ?=
 
 history: build install-spark ## archiving, and a finished job's Spark UI (ONLY=archiving or ui; SHARING=false skips class sharing)
