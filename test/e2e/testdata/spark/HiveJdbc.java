@@ -6,7 +6,7 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 
 /** Uses Hive's JDBC driver as a BI tool does. The arguments are a URL, a token and a slow query. */
-@SuppressWarnings("resource") // Janino, which runs this file, mishandles try-with-resources
+// Janino, which runs this file, mishandles try-with-resources.
 public class HiveJdbc {
   public static void main(String[] args) throws Exception {
     Class.forName("org.apache.hive.jdbc.HiveDriver");

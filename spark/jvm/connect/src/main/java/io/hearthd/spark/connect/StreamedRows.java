@@ -111,7 +111,6 @@ final class StreamedRows implements Iterator<InternalRow> {
     }
   }
 
-  @SuppressWarnings("deprecation") // Spark 4.0's LZ4 has only this constructor
   private void decode(byte[] batch) throws IOException {
     int columns = query.executedPlan().schema().fields().length;
     try (var in = new DataInputStream(new LZ4BlockInputStream(new ByteArrayInputStream(batch)))) {
