@@ -77,6 +77,9 @@ func TestSimListings_FitAndHaveAllFormats(t *testing.T) {
 		milliseconds := regexp.MustCompile(`\d\d:\d\d\.\d|(^|[^-\w])\d{12,13}\s|\d\.\d{3}s`)
 		for _, cmd := range listings() {
 			command := strings.TrimPrefix(cmd.CommandPath(), "hearth ")
+			if command == "sql" { // its rows come from Spark, which a simulated cluster lacks
+				continue
+			}
 			if variants[command] == nil {
 				variants[command] = []string{""}
 			}
