@@ -92,7 +92,7 @@ func (b *sqlBench) measureCSV(t *testing.T) {
 			"--hiveconf", "hive.server2.thrift.bind.host=127.0.0.1", "--hiveconf", "hive.server2.thrift.port=0"))...)
 	port := server.AwaitLog(t, `Starting ThriftBinaryCLIService on port (\d+)`)[1]
 	export := func(rows int, client ...string) sqlRun {
-		query := fmt.Sprintf("SELECT id, id / 7, md5(string(id)), timestamp_seconds(id) FROM range(0, %d, 1, %d)", rows, 1+rows/250000)
+		query := fmt.Sprintf("SELECT id, id / 7, md5(string(id)), timestamp_seconds(id) FROM range(0, %d, 1, %d);", rows, 1+rows/250000)
 		run := b.run(t, append(client, "-e", query)...)
 		if got := strings.Count(run.stdout, ","); got != 3*(rows+1) {
 			t.Fatalf("%s has printed %d commas, want %d", client[0], got, 3*(rows+1))
