@@ -73,7 +73,7 @@ nav:
           - Logs and the Spark UI: users/logs.md
           - Troubleshooting: users/troubleshooting.md
       - Tools:
-          - Jupyter, dbt and sc:// clients: users/integrations/spark-connect.md
+          - Spark Connect clients: users/integrations/spark-connect.md
           - SQL prompt and BI tools: users/integrations/jdbc.md
           - Airflow: users/integrations/airflow.md
           - Comet: users/integrations/comet.md
@@ -84,7 +84,6 @@ nav:
           - Plan hosts and network: operators/sizing.md
           - Install with Ansible: operators/ansible.md
           - Install by hand: operators/install.md
-          - Secure a cluster by hand: operators/enable-security.md
       - Configure:
           - Users and Unix accounts: operators/users.md
           - Single sign-on: operators/single-sign-on.md

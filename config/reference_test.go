@@ -28,7 +28,7 @@ func TestReference_IsCurrent(t *testing.T) {
 	}
 }
 
-// reference renders the introduction and one table per kind of process.
+// reference renders the introduction and one table per kind of process. A shared key is described once.
 func reference(t *testing.T) string {
 	t.Helper()
 	head, err := os.ReadFile("testdata/reference-head.md.in")
@@ -47,8 +47,17 @@ func reference(t *testing.T) string {
 		{"Client commands", clientKeys(&c)},
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n| Key | Flag | Default | Description |\n| --- | --- | --- | --- |\n", kind.title)
+		var shared []string
 		for _, k := range kind.keys {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", code(k.field()), code(flagName(k)), code(k.value.text()), k.usage)
+			row := fmt.Sprintf("| %s | %s | %s | %s |\n", code(k.field()), code(flagName(k)), code(k.value.text()), k.usage)
+			if strings.Contains(b.String(), row) {
+				shared = append(shared, code(k.field()))
+			} else {
+				b.WriteString(row)
+			}
+		}
+		if len(shared) > 0 {
+			fmt.Fprintf(&b, "\nThese keys apply too, with the same flags and defaults as above: %s.\n", strings.Join(shared, ", "))
 		}
 	}
 	return b.String()

@@ -127,7 +127,7 @@ SPARK_WORKER_PORT=1
 
 func TestTable_MatchesDocs(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/reference/spark.md")
+	doc, err := os.ReadFile("../../docs/internals/standalone.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestTable_MatchesDocs(t *testing.T) {
 			table = fmt.Appendf(table, "| `%s` | %s |\n", strings.ReplaceAll(r.names, " ", "`, `"), r.instead)
 		}
 		if !bytes.Contains(doc, append(table, '\n')) {
-			t.Errorf("docs/reference/spark.md lacks this table:%s", table)
+			t.Errorf("docs/internals/standalone.md lacks this table:%s", table)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// row describes settings with the same equivalent. docs/reference/spark.md lists the same rows.
+// row describes settings with the same equivalent. docs/internals/standalone.md lists the same rows.
 type row struct {
 	names   string // patterns for path.Match, separated by spaces
 	instead string // Markdown

@@ -107,7 +107,7 @@ func limits() []limit {
 }
 
 func TestDocs_LimitsEqualTheCode(t *testing.T) {
-	const page, header = "../../docs/reference/values.md", "| Input | Limit |\n| --- | --- |\n"
+	const page, header = "../../docs/internals/limits.md", "| Input | Limit |\n| --- | --- |\n"
 	var want strings.Builder
 	code := constants{t, map[string]map[string]ast.Expr{}}
 	for _, l := range limits() {

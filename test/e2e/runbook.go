@@ -26,7 +26,8 @@ type Deployment struct {
 	Ports *Reservation
 }
 
-// NewDeployment starts a cluster from a copy of binary, which install can replace.
+// NewDeployment starts a cluster from a copy of binary, which install can replace. The page is relative to
+// the repository.
 func NewDeployment(t *testing.T, page, binary string, s Size) *Deployment {
 	t.Helper()
 	if _, err := exec.LookPath("curl"); err != nil {
@@ -34,7 +35,7 @@ func NewDeployment(t *testing.T, page, binary string, s Size) *Deployment {
 	}
 	path := filepath.Join(t.TempDir(), "hearth")
 	InstallBinary(t, binary, path)
-	return &Deployment{Page: RepoPath("docs/operators/" + page), Ports: NewReservation(t), Cluster: NewClusterOf(t, path, s)}
+	return &Deployment{Page: RepoPath(page), Ports: NewReservation(t), Cluster: NewClusterOf(t, path, s)}
 }
 
 // Etc returns the directory that replaces /etc/hearth for a daemon.

@@ -49,13 +49,62 @@ func reference() string {
 	flags := divideFlags(root, common.Flags())
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other commands"}) {
 		fmt.Fprintf(&b, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
-		for _, cmd := range root.Commands() {
-			if cmd.GroupID == group.ID {
-				writeCommand(&b, cmd, flags)
+		asTable := group.Title == operatorsGroup || group.ID == ""
+		if asTable {
+			b.WriteString("\n| Command | Purpose | Flags |\n| --- | --- | --- |\n")
+		}
+		for _, cmd := range runnableCommands(root, group.ID) {
+			if asTable {
+				writeRow(&b, cmd, common.Flags())
+			} else {
+				writeCommand(&b, cmd, flags[cmd])
 			}
 		}
 	}
+	settings, _, _ := root.Find([]string{"settings", "set"})
+	fmt.Fprintf(&b, "\n## Cluster settings\n\n```text\n%s\n```\n", settings.Long)
 	return b.String()
+}
+
+// operatorsGroup is the title of the commands that get only a row in a table.
+const operatorsGroup = "Run a cluster:"
+
+// runnableCommands returns the commands of a group and their subcommands, without those that only hold subcommands.
+func runnableCommands(root *cobra.Command, group string) []*cobra.Command {
+	var commands []*cobra.Command
+	for _, top := range root.Commands() {
+		switch {
+		case top.Hidden || top.GroupID != group:
+		case top.Name() == "completion": // its subcommands are the shells
+			commands = append(commands, top)
+		default:
+			commands = append(commands, slices.DeleteFunc(allCommands(top), func(cmd *cobra.Command) bool {
+				return isHidden(cmd) || onlyHoldsSubcommands(cmd)
+			})...)
+		}
+	}
+	return commands
+}
+
+func onlyHoldsSubcommands(cmd *cobra.Command) bool {
+	return cmd.HasAvailableSubCommands() && !isDaemon(cmd)
+}
+
+// writeRow documents cmd with the names of its own flags.
+func writeRow(b *strings.Builder, cmd *cobra.Command, common *pflag.FlagSet) {
+	var names []string
+	for _, group := range cmdutil.FlagGroups(cmd) {
+		for _, f := range group.Flags {
+			if !sameFlag(f, common.Lookup(f.Name)) {
+				names = append(names, "`--"+f.Name+"`")
+			}
+		}
+	}
+	if isDaemon(cmd) {
+		names = []string{"see [configuration](configuration.md)"}
+	}
+	usage := strings.NewReplacer(" [flags]", "", "|", `\|`).Replace(cmd.UseLine())
+	fmt.Fprintf(b, "| `%s` | %s | %s |\n", usage, cmd.Short, strings.Join(names, ", "))
 }
 
 // minShared is the number of flags from which a command refers to another. With fewer, the link saves nothing.
@@ -72,7 +121,12 @@ type referenceFlags struct {
 // It leaves out the flags in common, and --output, which is in the usage line.
 func divideFlags(root *cobra.Command, common *pflag.FlagSet) map[*cobra.Command]*referenceFlags {
 	flags := map[*cobra.Command]*referenceFlags{}
-	commands := slices.DeleteFunc(allCommands(root), func(cmd *cobra.Command) bool { return cmd.Hidden || isDaemon(cmd) })
+	var commands []*cobra.Command
+	for _, group := range root.Groups() {
+		if group.Title != operatorsGroup {
+			commands = append(commands, runnableCommands(root, group.ID)...)
+		}
+	}
 	for _, cmd := range commands {
 		flags[cmd] = &referenceFlags{}
 		for _, group := range cmdutil.FlagGroups(cmd) {
@@ -122,38 +176,18 @@ func isDaemon(cmd *cobra.Command) bool {
 	return cmd.CommandPath() == "hearth master" || cmd.CommandPath() == "hearth worker"
 }
 
-// writeCommand documents cmd and its subcommands.
-func writeCommand(b *strings.Builder, cmd *cobra.Command, flags map[*cobra.Command]*referenceFlags) {
-	if cmd.Hidden {
-		return
-	}
+// writeCommand documents cmd with its flags. Only hearth wait also gets its long help, which defines the exit codes
+// of jobs.
+func writeCommand(b *strings.Builder, cmd *cobra.Command, flags *referenceFlags) {
 	path := cmd.CommandPath()
-	fmt.Fprintf(b, "\n### %s\n\n%s.\n", path, cmd.Short)
-	if path == "hearth completion" {
-		return
+	sections := []string{usageLine(cmd)}
+	if path == "hearth wait" {
+		sections = append(sections, strings.Replace(cmd.Long, "\n\n"+jobwatch.ArgumentHelp, "", 1))
 	}
-	// The page's conventions say what JOB is.
-	sections := []string{strings.Replace(cmd.Long, "\n\n"+jobwatch.ArgumentHelp, "", 1)}
-	if cmd.Example != "" {
-		sections = append(sections, "Examples:\n"+cmd.Example)
-	}
-	var references []string
-	if isDaemon(cmd) {
-		b.WriteString("See [configuration.md](configuration.md) for its flags.\n")
-	} else {
-		sections = append(sections, flagSections(cmd, flags[cmd].described)...)
-		references = flags[cmd].references
-	}
-	sections = slices.DeleteFunc(sections, func(section string) bool { return section == "" })
-	if len(sections) > 0 || !cmd.HasSubCommands() {
-		text := strings.Join(append([]string{"Usage: " + usageLine(cmd)}, sections...), "\n\n")
-		fmt.Fprintf(b, "\n```text\n%s\n```\n", strings.TrimRight(text, "\n"))
-	}
-	for _, sentence := range references {
+	sections = append(sections, flagSections(cmd, flags.described)...)
+	fmt.Fprintf(b, "\n### %s\n\n%s.\n\n```text\n%s\n```\n", path, cmd.Short, strings.Join(sections, "\n\n"))
+	for _, sentence := range flags.references {
 		fmt.Fprintf(b, "\n%s\n", sentence)
-	}
-	for _, sub := range cmd.Commands() {
-		writeCommand(b, sub, flags)
 	}
 }
 
@@ -183,18 +217,27 @@ func TestReference_NamesEveryFlagAtItsCommand(t *testing.T) {
 	page := reference()
 	connection, _, _ := strings.Cut(page, "\n### ")
 	for _, cmd := range allCommands(Tree(cmdutil.Streams{})) {
-		_, section, found := strings.Cut(page, "\n### "+cmd.CommandPath()+"\n")
-		if !found || isDaemon(cmd) {
+		path := cmd.CommandPath()
+		if isHidden(cmd) || isDaemon(cmd) || cmd.HasAvailableSubCommands() {
 			continue
 		}
-		section, _, _ = strings.Cut(section, "\n### ")
+		_, section, _ := strings.Cut(page, "\n### "+path+"\n")
+		section, _, _ = strings.Cut(section, "\n##")
+		section += regexp.MustCompile("(?m)^\\| `" + path + "[ `].*").FindString(page)
+		if section == "" {
+			t.Errorf("the reference lacks %s", path)
+		}
 		section = strings.Replace(section, "[-o ", "--output ", 1)
 		for _, group := range cmdutil.FlagGroups(cmd) {
 			for _, f := range group.Flags {
 				if !regexp.MustCompile("--" + f.Name + "[ `\n]").MatchString(connection + section) {
-					t.Errorf("the reference lacks %s --%s", cmd.CommandPath(), f.Name)
+					t.Errorf("the reference lacks %s --%s", path, f.Name)
 				}
 			}
 		}
 	}
+}
+
+func isHidden(cmd *cobra.Command) bool {
+	return cmd != nil && (cmd.Hidden || isHidden(cmd.Parent()))
 }

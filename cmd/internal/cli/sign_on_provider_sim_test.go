@@ -29,14 +29,14 @@ import (
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
-// recipe returns the configuration below a heading of the guide to single sign-on.
+// recipe returns the configuration below a heading of the recipes for single sign-on.
 func recipe(t *testing.T, heading string) config.OIDC {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/operators/single-sign-on.md")
+	page, err := os.ReadFile("../../../examples/single-sign-on/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	block := regexp.MustCompile("(?s)\n### " + heading + "\n.*?```hcl\n(.*?)```").FindSubmatch(page)[1]
+	block := regexp.MustCompile("(?s)\n## " + heading + "\n.*?```hcl\n(.*?)```").FindSubmatch(page)[1]
 	path := filepath.Join(t.TempDir(), "master.hcl")
 	if err := os.WriteFile(path, fmt.Appendf(block, "tls { dir = %q }\naccess { tokens = \"required\" }\n", "/tls"), 0o600); err != nil {
 		t.Fatal(err)

@@ -115,7 +115,7 @@ func runDocSteps(t *testing.T, steps []string) e2e.Result {
 
 // Each step of the tutorial must print exactly its text block.
 func TestDocs_BatchTutorial(t *testing.T) {
-	page := e2e.RepoPath("docs/users/batch-jobs.md")
+	page := e2e.RepoPath("examples/batch/README.md")
 	var steps, want []string
 	for _, heading := range []string{
 		"## Start a trial cluster", "## Run a command", "## Run a job array", "## Run a command for each input",
@@ -132,7 +132,7 @@ func TestDocs_BatchTutorial(t *testing.T) {
 
 // The cluster has four cores, so the guide's job can run only by preempting its service.
 func TestDocs_SharingGuide(t *testing.T) {
-	page, tutorial := e2e.RepoPath("docs/operators/sharing.md"), e2e.RepoPath("docs/users/batch-jobs.md")
+	page, tutorial := e2e.RepoPath("docs/operators/sharing.md"), e2e.RepoPath("examples/batch/README.md")
 	steps := e2e.DocBlocks(t, tutorial, "## Start a trial cluster", "sh")
 	steps = append(steps, "hearth submit --wait -- true") // waits for the worker
 	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(e2e.ReadText(t, page), -1) {

@@ -34,13 +34,15 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	}
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
 	var script, want string
-	for _, heading := range []string{
-		"## Run a job", "## Retry safely", "## Kill", "## Run a driver", "## Replace and rerun", "## Schedule a job",
-		"## Read a long list",
-	} {
-		script += strings.Join(e2e.DocBlocks(t, page, heading, "sh"), "")
-		want += strings.Join(e2e.DocBlocks(t, page, heading, "text"), "")
+	follow := func(path string, headings ...string) {
+		for _, heading := range headings {
+			script += strings.Join(e2e.DocBlocks(t, path, heading, "sh"), "")
+			want += strings.Join(e2e.DocBlocks(t, path, heading, "text"), "")
+		}
 	}
+	follow(page, "## Run a job", "## Retry safely")
+	follow(e2e.RepoPath("examples/http-api/README.md"),
+		"## Kill", "## Run a driver", "## Replace and rerun", "## Schedule a job", "## Read a long list")
 	if got := shell(ann, script).WantCode(t, 0).Stdout; got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}

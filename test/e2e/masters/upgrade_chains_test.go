@@ -40,7 +40,7 @@ func storedBy(t *testing.T, commit string) string {
 // newChainsCluster returns a cluster whose log has such a command. A replay that rejects it shifts all later job IDs.
 func newChainsCluster(t *testing.T) chainsCluster {
 	t.Helper()
-	c := chainsCluster{e2e.NewDeployment(t, "upgrade.md", storedBy(t, "a0881adb"), e2e.Size{Workers: 1}), t, filepath.Join(t.TempDir(), "runs")}
+	c := chainsCluster{e2e.NewDeployment(t, "docs/operators/upgrade.md", storedBy(t, "a0881adb"), e2e.Size{Workers: 1}), t, filepath.Join(t.TempDir(), "runs")}
 	c.must("submit", "--name", "a", "--schedule", "0 2 29 2 *", "--memory", "64m", "--chdir", "/", "--", "true")
 	c.must("submit", "--name", "b", "--after", "a", "--memory", "64m", "--chdir", "/", "--", "sleep", "3600")
 	c.must("schedule", "run", "a", "--for", "2024-02-29", "--only", "--wait")
@@ -102,7 +102,7 @@ func TestUpgrade_SnapshotsKeepTheJobsOfA0881adb(t *testing.T) {
 
 // Commit 2112c916 has feature level 3, whose schedules have no record of their due times.
 func TestUpgrade_BackfillCrossesTheRollAndTheRaise(t *testing.T) {
-	d, dir := e2e.NewDeployment(t, "upgrade.md", storedBy(t, "2112c916"), e2e.Size{Workers: 1}), t.TempDir()
+	d, dir := e2e.NewDeployment(t, "docs/operators/upgrade.md", storedBy(t, "2112c916"), e2e.Size{Workers: 1}), t.TempDir()
 	c := chainsCluster{Deployment: d, t: t}
 	month := int(time.Now().Month()+5)%12 + 1 // so that no regular run comes between
 	day := func(n int) string { return fmt.Sprintf("2020-%02d-%02d", month, n) }

@@ -32,7 +32,7 @@ func previousBinary(t *testing.T) string {
 // Follows the runbook under load: upgrade, roll back, upgrade again and finalize.
 func TestUpgrade_RollingUnderLoad(t *testing.T) {
 	previous := previousBinary(t)
-	d := e2e.NewDeployment(t, "upgrade.md", previous, e2e.Size{Workers: 2, Cores: 64})
+	d := e2e.NewDeployment(t, "docs/operators/upgrade.md", previous, e2e.Size{Workers: 2, Cores: 64})
 	e, rec := e2e.NewMonitor(t), history.NewRecorder()
 	unchanged := d.StartLongRunning(t)
 	finishTask := d.StartTask(t)

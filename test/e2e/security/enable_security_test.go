@@ -39,7 +39,7 @@ func newHardening(t *testing.T) *hardening {
 	t.Helper()
 	t.Setenv(e2e.SecureVariable, "")
 	h := &hardening{
-		Deployment: e2e.NewDeployment(t, "enable-security.md", e2e.Binary, e2e.Size{Workers: 2, Cores: 32}),
+		Deployment: e2e.NewDeployment(t, "examples/secure-by-hand/README.md", e2e.Binary, e2e.Size{Workers: 2, Cores: 32}),
 		settings:   map[string]map[string]string{}, rec: history.NewRecorder(),
 	}
 	for _, n := range h.Nodes() {

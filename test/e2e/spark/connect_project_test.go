@@ -63,17 +63,17 @@ func TestSparkConnect_CachedDataEndsWithATimeout(t *testing.T) {
 func TestSparkTools_PytestAndPipelines(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newConnectRig(t, s, quickServers(t))
-		blocks := func(page, heading, language string) []string {
-			return e2e.DocBlocks(t, e2e.RepoPath("docs/users/"+page), heading, language)
+		blocks := func(example, heading, language string) []string {
+			return e2e.DocBlocks(t, e2e.RepoPath("examples/"+example+"/README.md"), heading, language)
 		}
 		run := func(script string) string { return r.inProject(t, "PATH=~/venv/bin:$PATH\n"+script).Succeed(t) }
 		run(r.installClient(t, "pytest"))
 		for i, name := range []string{"conftest.py", "test_count.py"} {
-			r.client.write(t, "/home/ann/shop/"+name, blocks("projects.md", "## Run pytest on the cluster", "python")[i])
+			r.client.write(t, "/home/ann/shop/"+name, blocks("pytest", "## Run pytest on the cluster", "python")[i])
 		}
-		wantMatches(t, run(blocks("projects.md", "## Run pytest on the cluster", "sh")[0]), "1 passed")
+		wantMatches(t, run(blocks("pytest", "## Run pytest on the cluster", "sh")[0]), "1 passed")
 		if !strings.HasPrefix(s.Version, "4.0.") { // which has no pipelines
-			pipeline := blocks("integrations/spark-connect.md", "## Run a pipeline", "sh")[0]
+			pipeline := blocks("declarative-pipelines", "## Run a pipeline", "sh")[0]
 			wantMatches(t, run(keepaliveStep(t, "Python clients")+pipeline), "Run is COMPLETED.")
 		}
 	})

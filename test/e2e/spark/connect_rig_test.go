@@ -29,7 +29,7 @@ func newConnectRig(t *testing.T, s e2e.SparkInstall, conf e2e.SparkConf) *rig {
 
 func (r *rig) withConnect(t *testing.T, conf e2e.SparkConf) *rig {
 	t.Helper()
-	block := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/spark.md"), "## Turn on Spark Connect", "hcl")[0]
+	block := e2e.DocBlocks(t, e2e.RepoPath("examples/secure-by-hand/README.md"), "## Turn on Spark Connect", "hcl")[0]
 	names := e2e.ReadText(t, r.client.path("/etc/hosts"))
 	for _, h := range r.hosts {
 		const file = "/etc/hearth/master.hcl"
@@ -193,7 +193,7 @@ func gatedSQL(gate, client string) string {
 // startGatedDbt builds the guide's project with gatedSQL as its only model, and a test of that model's row.
 func (r *rig) startGatedDbt(t *testing.T, gate string) *e2e.LoggedProcess {
 	t.Helper()
-	g := r.page("docs/users/integrations/spark-connect.md")
+	g := r.page("examples/dbt/README.md")
 	g.activate(e2e.PythonEnv(t, "dbt"))
 	g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect dbt", "sh")
 	g.run(t, g.block(t, "Create a project", "sh")+"rm models/*; mkdir tests").Succeed(t)
@@ -206,7 +206,7 @@ func (r *rig) startGatedDbt(t *testing.T, gate string) *e2e.LoggedProcess {
 // notebook.
 func (r *rig) startGatedNotebook(t *testing.T, gate string) *e2e.LoggedProcess {
 	t.Helper()
-	g := r.page("docs/users/integrations/spark-connect.md")
+	g := r.page("examples/jupyter/README.md")
 	g.activate(e2e.PythonEnv(t, "jupyter"))
 	g.run(t, g.block(t, "Add a kernel", "sh")+"touch report.ipynb").Succeed(t)
 	cell, _, _ := strings.Cut(g.block(t, "Run a notebook", "python"), "spark.sql(")
@@ -226,7 +226,7 @@ func TestSparkDeployment_ConnectURLsSurvivePowerLoss(t *testing.T) {
 
 	gate, page := r.tempDir(t), e2e.RepoPath("docs/users/integrations/jdbc.md")
 	r.client.write(t, "/home/ann/gated.sql", gatedSQL(gate, "jdbc")+";\n")
-	command, _, _ := strings.Cut(e2e.DocBlocks(t, page, "## Query with Beeline", "sh")[0], "-e 'SELECT")
+	command, _, _ := strings.Cut(e2e.DocBlocks(t, e2e.RepoPath("examples/bi-tools/README.md"), "## Query with Beeline", "sh")[0], "-e 'SELECT")
 	script := fmt.Sprintf("export SPARK_HOME=%s PATH=%[1]s/bin:$PATH\n", rigSparkHome(s)) +
 		e2e.DocBlocks(t, page, "## Trust the cluster", "sh")[0] + command + "-f gated.sql"
 	beeline := e2e.StartLogged(t, "beeline", nil, append(r.client.as(ann), "bash", "-euc", script)...)
@@ -355,7 +355,7 @@ StringIndexer(inputCol="name", outputCol="index").fit(spark.table("t")).labels`,
 
 func TestSparkTools_Jupyter(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("docs/users/integrations/spark-connect.md")
+		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("examples/jupyter/README.md")
 		r := newConnectRig(t, s, quickServers(t))
 		run := func(script string) string {
 			return e2e.StartLogged(t, "jupyter", nil, append(r.client.as(bob), "bash", "-euc", "PATH="+env+"/bin:$PATH\n"+script)...).Succeed(t)
@@ -374,7 +374,7 @@ func TestSparkTools_Jupyter(t *testing.T) {
 
 		r.operate(t, "queue", "set", "research")
 		run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/notebooks.md"), "## Manage your servers", "sh")[0])
-		run(e2e.DocBlocks(t, page, "## Connect with a Spark Connect URL", "sh")[0])
+		run(e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/spark-connect.md"), "## Connect with a Spark Connect URL", "sh")[0])
 		var list api.ConnectServersView
 		r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list)
 		list.Servers = slices.DeleteFunc(list.Servers, func(s api.ConnectServerView) bool { return !s.Default }) // one may still be exiting

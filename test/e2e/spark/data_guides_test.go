@@ -137,10 +137,11 @@ func TestSparkTools_IcebergDbtJDBC(t *testing.T) {
 	t.Run("JDBC", func(t *testing.T) {
 		g := r.page("docs/users/integrations/jdbc.md")
 		g.profile = "PATH=" + rigSparkHome(s) + "/bin:$PATH; export SPARK_HOME=" + rigSparkHome(s) + "\n"
-		g.wantOutput(t, g.block(t, "Trust the cluster", "sh")+g.block(t, "Query with Beeline", "sh"), `\| ada +\| 42 `)
+		query := r.page("examples/bi-tools/README.md").block(t, "Query with Beeline", "sh")
+		g.wantOutput(t, g.block(t, "Trust the cluster", "sh")+query, `\| ada +\| 42 `)
 	})
 	t.Run("dbt", func(t *testing.T) {
-		g := r.page("docs/users/integrations/spark-connect.md")
+		g := r.page("examples/dbt/README.md")
 		g.activate(env)
 		g.profile += "export DO_NOT_TRACK=1\n" + g.block(t, "Connect dbt", "sh")
 		build := g.block(t, "Build the models", "sh")

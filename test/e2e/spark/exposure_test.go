@@ -47,7 +47,7 @@ var traversal = strings.Repeat("/..", 20) + "/etc/passwd"
 
 // accountedPorts lists, for each kind of process, how its listening sockets respond to a second user on its
 // host. The first pattern that matches a command line applies. Add a port here only together with its row in
-// "Access by port" in docs/concepts/security.md.
+// "Access by port" in docs/internals/threat-model.md.
 var accountedPorts = []struct{ command, ports string }{
 	{`ShuffleService`, "Spark"},
 	{`CoarseGrainedExecutorBackend`, "Spark"},

@@ -105,6 +105,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 		g := newGuide(t, "docs/users/integrations/airflow.md", "airflow", s)
 		g.activate(e2e.PythonEnv(t, "airflow"))
 		g.issueToken(t, g.block(t, "Give Airflow a token", "sh"))
+		g.page = e2e.RepoPath("examples/airflow-spark-submit/README.md")
 		g.profile += "export AIRFLOW__CORE__LOAD_EXAMPLES=false PYTHONUNBUFFERED=1\n" + g.block(t, "Set up SparkSubmitOperator", "sh")
 		migrate, runDAG, _ := strings.Cut(g.block(t, "Try it", "sh"), "\n")
 		g.run(t, fmt.Sprintf("%s\nmkdir -p airflow/dags %s/data; cp %s %[2]s/sum.jar", migrate, g.shared, g.share(t, sumJar(t, s)))).Succeed(t)

@@ -17,13 +17,13 @@ func TestSparkTools_JDBCClientReadsEachType(t *testing.T) {
 	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 	r.withConnect(t, e2e.SparkConf{"spark.ui.enabled": "false"})
 	r.operate(t, "settings", "set", "default_cores=1")
-	g := r.page("docs/users/integrations/jdbc.md")
+	g := r.page("examples/bi-tools/README.md")
 	setting := func(name string) string {
 		return regexp.MustCompile(`(?m)^\| ` + name + " \\|.*`(.*)` \\|$").FindStringSubmatch(e2e.ReadText(t, g.page))[1]
 	}
 	exports, _, _ := strings.Cut(g.block(t, "Query with Beeline", "sh"), "\nbeeline")
 	url := strings.Replace(setting("URL"), "TOKEN", "$(cat token)", 1)
-	script := g.block(t, "Trust the cluster", "sh") + exports + fmt.Sprintf(`
+	script := r.page("docs/users/integrations/jdbc.md").block(t, "Trust the cluster", "sh") + exports + fmt.Sprintf(`
 		unset SPARK_REMOTE
 		java $SPARK_BEELINE_OPTS %s -cp '%s/jars/connect-repl/*:%[2]s/jars/*' %s %s JdbcTypes "%s"`,
 		setting("Java options"), rigSparkHome(s), janino, r.share(t, e2e.SparkTestdata(t, "JdbcTypes.java")), url)

@@ -287,7 +287,7 @@ func TestStandalone_SameProbe(t *testing.T) {
 	t.Setenv("LC_ALL", "C.UTF-8") // otherwise Java garbles the submitter's arguments
 	jar, inputs := scalaJar(t, s, "Probe"), probeInputs(t)
 	managers := []*probeManager{startStandalone(t, s), startProbeCluster(t, s)}
-	wantDocumented(t, "docs/reference/spark.md", intendedDifferences)
+	wantDocumented(t, "docs/internals/standalone.md", intendedDifferences)
 	for _, path := range probePaths {
 		t.Run(path.name, func(t *testing.T) {
 			reports := runProbes(t, path.start, jar, inputs, managers...)

@@ -36,9 +36,10 @@ func (g *guide) buildGuideJars(t *testing.T) {
 		e2e.RunTool(t, "", append(mvn, goals...)...)
 		e2e.RunTool(t, "", "install", "-m", "644", dir+"/target/sales.jar", g.shared+"/"+name)
 	}
-	pom := g.block(t, heading, "xml")
-	write("src/main/java/com/example/Sales.java", g.block(t, heading, "java"))
-	write("src/main/resources/application.conf", g.block(t, heading, "properties"))
+	example := g.rig.page("examples/maven/README.md")
+	pom := example.block(t, heading, "xml")
+	write("src/main/java/com/example/Sales.java", example.block(t, heading, "java"))
+	write("src/main/resources/application.conf", example.block(t, heading, "properties"))
 	build("sales.jar", pom)
 
 	without := func(element string) string {

@@ -45,7 +45,7 @@ func (r *rig) startPostgres(t *testing.T, bin string) string {
 // newSecretsRig turns secrets on as their guide says.
 func newSecretsRig(t *testing.T, s e2e.SparkInstall) *rig {
 	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
-	guide, cd := e2e.RepoPath("docs/operators/enable-security.md"), "cd "+r.tempDir(t)+"\n"
+	guide, cd := e2e.RepoPath("examples/secure-by-hand/README.md"), "cd "+r.tempDir(t)+"\n"
 	keygen, install, _ := strings.Cut(e2e.DocBlocks(t, guide, "## Key for secrets", "sh")[0], "\n")
 	r.client.shell(t, "root", cd+keygen)
 	for _, h := range r.hosts {

@@ -10,7 +10,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// newInstalledGuide lets Ann follow a page of docs/users/integrations on a cluster from the install guide. She has no
+// newInstalledGuide lets Ann follow a page on a cluster from the install guide. She has no
 // account on the workers. The page's services run on the client host, whose network namespace has their usual ports free.
 func newInstalledGuide(t *testing.T, page, sparkVersion string) *guide {
 	t.Helper()
@@ -84,7 +84,7 @@ func TestSparkTools_FilesOnS3(t *testing.T) {
 
 func TestSparkTools_DeltaLake(t *testing.T) {
 	const job, notebook = "Write, merge and time travel", "Query a Delta table from a notebook"
-	g := newInstalledGuide(t, "docs/users/storage.md", "4.1.4")
+	g := newInstalledGuide(t, "examples/delta-lake/README.md", "4.1.4")
 	g.mirrorMaven(t)
 	g.operate(t, "settings", "set", "spark.databricks.delta.snapshotPartitions=1") // instead of 50 tasks for each read of the log
 	g.client.write(t, "/home/ann/delta.conf", g.block(t, "Configure Spark for Delta", "properties"))
@@ -168,6 +168,7 @@ func TestSparkTools_HiveAndHDFS(t *testing.T) {
 	}
 	g.awaitHealthy(t)
 	g.asOperator(t, g.block(t, "Make Hive the default catalog", "sh"))
+	g.page = e2e.RepoPath("examples/hive/README.md")
 	g.client.write(t, "/home/ann/save_orders.py", g.block(t, job, "python"))
 	g.wantShownOutput(t, job)
 	wantMatches(t, g.webHDFS(t, "GET", "/warehouse/shop.db/orders?op=LISTSTATUS"), `"owner":"ann","pathSuffix":"part-`)

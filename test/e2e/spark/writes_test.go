@@ -26,7 +26,7 @@ func newWritesRig(t *testing.T, s e2e.SparkInstall) *rig {
 		e2e.RunTool(t, "", "cp", "-r", e2e.RunInstaller(t, "tools/install-jars.sh"), r.shared+"/maven")
 		r.client.write(t, r.shared+"/ivy.xml", `<ivysettings><settings defaultResolver="mirror"/><resolvers>
 			<ibiblio name="mirror" m2compatible="true" root="file://`+r.shared+`/maven/"/></resolvers></ivysettings>`)
-		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/users/storage.md"), "## Configure Spark for Delta", "properties")[0]
+		guide := e2e.DocBlocks(t, e2e.RepoPath("examples/delta-lake/README.md"), "## Configure Spark for Delta", "properties")[0]
 		properties += regexp.MustCompile(` +`).ReplaceAllString(guide, "=") +
 			"\nspark.databricks.delta.snapshotPartitions=1\nspark.jars.ivySettings=" + r.shared + "/ivy.xml\n"
 	}
