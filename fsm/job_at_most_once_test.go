@@ -229,7 +229,7 @@ func TestAtMostOnce_OtherIndexesGoOn(t *testing.T) {
 	waysToLoseAProcess()["worker dies"](r)
 	j := batchRig{r.world, r.ref.Job}
 	j.exit(j.start("w2", 1), model.CauseClean)
-	j.wantEnd(model.JobFailed, model.ExitDriverLost, "1 of 2 indexes failed; it was index 0: LOST on worker w1")
+	j.wantEnd(model.JobFailed, model.ExitDriverLost, "1 of 2 indexes failed; it was index 0 (executor 0): LOST on worker w1")
 }
 
 func TestAtMostOnce_DrainLetsAStartingCommandFinish(t *testing.T) {

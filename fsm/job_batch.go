@@ -177,7 +177,8 @@ func (t *tx) failIndex(a *model.Job, e *model.Executor) {
 	if j.Failed == 1 {
 		a.ExitCode, j.FirstFailure = t.indexFailure(a, e)
 		if a.Spec.Completions > 1 {
-			j.FirstFailure = fmt.Sprintf("%d: %s", e.Batch.Index, j.FirstFailure)
+			// The reason outlives the executor's record, and is then all that leads to its log.
+			j.FirstFailure = fmt.Sprintf("%d (executor %d): %s", e.Batch.Index, e.ID, j.FirstFailure)
 		}
 	}
 	if len(j.FailedIndexes) < model.MaxFailedIndexes {

@@ -93,13 +93,13 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 	j.exit(j.start("w1", 1), model.CauseClean)
 	j.wantExcluded()
 	j.exit(j.start("w1", 0), model.CauseApp)
-	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed; it was index 0: exit code 7 on worker w1")
+	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed; it was index 0 (executor 2): exit code 7 on worker w1")
 
 	// Without retries, the index has failed for good before the next one starts.
 	j = newBatchRig(t, 1, arraySpec(2, 0))
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.exit(j.start("w1", 1), model.CauseClean)
-	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed; it was index 0: exit code 7 on worker w1")
+	j.wantEnd(model.JobFailed, 7, "1 of 2 indexes failed; it was index 0 (executor 0): exit code 7 on worker w1")
 }
 
 func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {

@@ -104,7 +104,8 @@ func (t *tx) restartGang(a *model.Job) {
 	t.retryIndex(a, e, true) // other members may have run, even if the culprit has not
 	if j.Failed > 0 {
 		_, reason := t.indexFailure(a, e)
-		t.endJob(a, failed(a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Batch.Index, reason)))
+		reason = fmt.Sprintf("the gang failed; rank %d (executor %d): %s", e.Batch.Index, e.ID, reason)
+		t.endJob(a, failed(a.ExitCode, reason))
 		return
 	}
 	ranks := &j.Waiting

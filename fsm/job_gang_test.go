@@ -120,7 +120,7 @@ func TestGang_FailsWithItsFirstFailure(t *testing.T) {
 		rest = append(rest, ended(j.id, id, model.ExecutorFailed, model.CauseApp, 1, 0))
 	}
 	j.report1("w1", rest...)
-	j.wantEnd(model.JobFailed, 7, "the gang failed; rank 5: exit code 7")
+	j.wantEnd(model.JobFailed, 7, "the gang failed; rank 5 (executor 5): exit code 7")
 }
 
 func TestGang_PortsDiffer(t *testing.T) {
