@@ -100,6 +100,9 @@ type JobView struct {
 	Apps []model.JobID `json:"apps,omitempty"`
 	// AppName is the name of the latest application, if it differs from Name.
 	AppName string `json:"app_name,omitempty"`
+	// Streams are the streaming queries of the running driver, the most alarming first. A list has only the first
+	// one that has stalled.
+	Streams []model.Stream `json:"streams,omitempty"`
 }
 
 // DriverProcess is the size, the command and the worker of a cluster-mode job's driver.

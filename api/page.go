@@ -52,6 +52,11 @@ const maxListedURL = 1024
 // Row returns v without the bulky fields that only the view of a single job has.
 func (v JobView) Row() JobView {
 	v.Require, v.Prefer, v.Sizing = nil, nil, ""
+	stalled, hasStalled := model.StalledStream(v.Streams)
+	v.Streams = nil
+	if hasStalled {
+		v.Streams = []model.Stream{stalled}
+	}
 	if len(v.UIURL) > maxListedURL {
 		v.UIURL = ""
 	}

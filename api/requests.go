@@ -126,6 +126,7 @@ type JobsRequest struct {
 	All         bool
 	User, Queue string
 	// Name is a part of the name of the job or of one of its applications, in any case, or the start of their ID.
+	// #145 also stands for the IDs that end with that number.
 	Name string
 	// State is one of JobFilterStates. JobWaiting also selects a running job that waits for executors.
 	State model.JobState

@@ -344,6 +344,8 @@ type WorkerSpark struct {
 	// PrebuiltCaches is a directory from which the worker takes those files instead of creating them. Only tests
 	// set it; see EnvPrebuiltCaches.
 	PrebuiltCaches string
+	// MinStall replaces the ten minutes after which a streaming query can count as stalled. Only tests set it.
+	MinStall time.Duration
 }
 
 // Default disk limits of a worker.

@@ -164,7 +164,10 @@ func masterTestKeys(c *MasterConfig) []key {
 
 // workerTestKeys is masterTestKeys for a worker.
 func workerTestKeys(c *WorkerConfig) []key {
-	return []key{{section: "spark", name: "prebuilt_caches", value: stringValue(&c.Spark.PrebuiltCaches)}}
+	return []key{
+		{section: "spark", name: "prebuilt_caches", value: stringValue(&c.Spark.PrebuiltCaches)},
+		{section: "spark", name: "min_stall", value: durationValue(&c.Spark.MinStall, time.Second, time.Hour)},
+	}
 }
 
 // workerKeys binds every key of a worker to c.

@@ -38,7 +38,7 @@ func minLevel(c *replogv1.Command) uint32 {
 	if needsDueRecords(c) {
 		return FeatureLevel4
 	}
-	if c.GetEndSessions() != nil {
+	if c.GetEndSessions() != nil || c.GetCheckNamedJob().GetStreams() != nil {
 		return FeatureLevel4
 	}
 	if needsLevel3(c) {

@@ -493,6 +493,10 @@ func level4ScheduleSamples() map[string]*replogv1.Command {
 		"set_schedule": {Kind: &replogv1.Command_SetSchedule{SetSchedule: set}},
 		"run_schedule": {Kind: &replogv1.Command_RunSchedule{RunSchedule: run}},
 		"rerun":        {Kind: &replogv1.Command_Rerun{Rerun: &replogv1.Rerun{Period: period}}},
+
+		"check_named_job": {Kind: &replogv1.Command_CheckNamedJob{CheckNamedJob: &replogv1.CheckNamedJob{
+			Streams: &replogv1.StreamReport{Run: string(sampleApp), Stalled: "it hangs"},
+		}}},
 	}
 }
 

@@ -28,8 +28,8 @@ func recoveryTick(j *model.NamedJob) int64 {
 	return j.StableTick
 }
 
-// checkNamedJob removes delivered events, queues the leader's warning about a blocked schedule, and runs the checks
-// that are due. Without a warning it is idempotent. It succeeds if the job is gone.
+// checkNamedJob removes delivered events, applies the leader's reports on a blocked schedule and on streams, and runs
+// the checks that are due. Unless it reports a blocked schedule, it is idempotent. It succeeds if the job is gone.
 func (t *tx) checkNamedJob(p *replogv1.CheckNamedJob) Result {
 	key := codec.JobKeyFromProto(p.GetKey())
 	if _, ok := t.findNamedJob(key); !ok {
@@ -42,6 +42,9 @@ func (t *tx) checkNamedJob(p *replogv1.CheckNamedJob) Result {
 	if p.GetBlocked() != "" && j.Schedule != nil && j.Notify != "" {
 		reason := model.TrimReason(p.GetBlocked())
 		t.queueEvent(j, model.JobEvent{Kind: model.EventBlocked, Webhook: j.Notify, Reason: reason})
+	}
+	if p.GetStreams() != nil {
+		t.reportStreams(j, p.GetStreams())
 	}
 	isDue := func(tick int64) bool { return tick > 0 && tick <= t.tick }
 	if isDue(j.DownTick) {

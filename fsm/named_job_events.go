@@ -100,6 +100,11 @@ func (t *tx) reportWithheldRecovery(j *model.NamedJob) {
 // reportRecovery tells the webhooks that have heard of the trouble, even if the job now names another.
 func (t *tx) reportRecovery(j *model.NamedJob, by model.Run, reason string) {
 	var told []string
+	if t.stillStalled(j) {
+		told = append(told, j.StalledWebhook) // endStall tells it
+	} else {
+		j.StalledRun, j.StalledWebhook = "", ""
+	}
 	for _, n := range j.Notices {
 		if !slices.Contains(told, n.Webhook) && t.hasWebhook(n.Webhook) {
 			told = append(told, n.Webhook)

@@ -224,6 +224,7 @@ func (t *tx) keepEventsOf(now, backup *View) {
 		j.Events, j.Notices = slices.Clone(later.Events), slices.Clone(later.Notices)
 		j.Trouble, j.RecoveredTick = later.Trouble, later.RecoveredTick
 		j.LongRunningTrouble, j.ExtraCrashTick = later.LongRunningTrouble, later.ExtraCrashTick
+		j.StalledRun, j.StalledWebhook = later.StalledRun, later.StalledWebhook
 		j.LastSuccessWall = max(j.LastSuccessWall, later.LastSuccessWall)
 		j.LastFailureWall = max(j.LastFailureWall, later.LastFailureWall)
 		t.awaitStability(j, model.CrashingStableMs)

@@ -156,6 +156,10 @@ func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
 	default:
 		t.stopChain(j, *entry, "")
 	}
+	endsStall := j.StalledRun == r.ID || !t.stillStalled(j)
+	if state == model.JobFinished && endsStall {
+		t.endStall(j, r, "the run succeeded")
+	}
 	if state != model.JobFinished || entry.Extra {
 		return
 	}

@@ -217,10 +217,17 @@ func (g *generator) rerun() string {
 
 func (g *generator) checkNamedJob() string {
 	j := pickFrom(g, g.v.NamedJobs, func(j *model.NamedJob) bool { return len(j.Events) > 0 || j.Trouble != "" })
+	if g.v.FeatureLevel() >= 4 && g.percent(30) { // its streams may stall
+		j = pickFrom(g, g.v.NamedJobs, func(j *model.NamedJob) bool { return j.Notify != "" && j.ActiveRuns() > 0 })
+	}
 	if due := g.v.NamedJobsToCheck(g.tick, 1); len(due) > 0 && g.percent(80) {
 		j, _ = g.v.NamedJob(due[0])
 	}
 	fields := g.maybe(10, `blocked: "no worker is large enough"`)
+	if g.v.FeatureLevel() >= 4 && len(j.Runs) > 0 {
+		run := j.Runs[g.IntN(len(j.Runs))].ID
+		fields += g.maybe(40, "streams {run: %q %s}", run, g.maybe(50, `stalled: "it hangs"`))
+	}
 	for _, event := range j.Events {
 		fields += g.maybe(70, "delivered: %d", event.Number)
 	}

@@ -220,6 +220,7 @@ func (m *Master) runNamedJobs(ctx context.Context) error {
 		Node: m.node, View: m.fsm.View, Hub: m.hub, Wall: m.deps.Wall, Log: m.log,
 		Prepare:  endpoint.Resubmitter{View: m.fsm.View, Uploads: m.uploads}.Prepare,
 		Webhooks: m.webhooks, WorkerTimeout: m.cfg.WorkerUnreachableTimeout, Problems: m.views.ScheduleProblems,
+		Streams: func() map[model.JobID][]model.Stream { return m.stats.Sums().Streams() },
 	})
 }
 

@@ -98,6 +98,9 @@ type NamedJob struct {
 	RecoveredTick int64
 	// Notices holds the trouble that webhooks have been told of, until they are told of the recovery.
 	Notices []Notice
+	// StalledRun is the run whose stalled streaming query StalledWebhook was told of, until it is told of a recovery.
+	StalledRun     JobID
+	StalledWebhook string
 	// Events holds the events that the leader has yet to deliver, oldest first.
 	Events []JobEvent
 
@@ -294,6 +297,7 @@ const (
 	EventDown      EventKind = "down"     // a supervised driver or a service has had no process for DownMs
 	EventSkipped   EventKind = "skipped"  // a due time has no run
 	EventBlocked   EventKind = "blocked"  // the next run of a schedule cannot start; it is never a Trouble
+	EventStalled   EventKind = "stalled"  // a streaming query makes no progress; it is never a Trouble
 	EventRecovered EventKind = "recovered"
 )
 

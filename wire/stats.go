@@ -22,8 +22,16 @@ type WorkerStats struct {
 	DiskTotalMiB int64
 	// Processes has one entry for each running executor or driver.
 	Processes []ProcessStats
+	// Streams has one entry for each running driver that has streaming queries.
+	Streams []DriverStreams
 	// Fault says why a value is model.Unmeasured. It is empty if the value is only not known yet.
 	Fault string
+}
+
+// DriverStreams holds at most model.MaxDriverStreams streaming queries of one driver, the most alarming first.
+type DriverStreams struct {
+	Ref     model.ExecutorRef
+	Streams []model.Stream
 }
 
 // StatsPause is the response to WorkerStats in a large cluster. The worker keeps measuring, but sends no sample for

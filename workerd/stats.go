@@ -13,6 +13,8 @@ import (
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/diskspace"
 	"github.com/hearthd/hearth/workerd/host"
+	"github.com/hearthd/hearth/workerd/jobfile"
+	"github.com/hearthd/hearth/workerd/proclog"
 	"github.com/hearthd/hearth/workerd/sampler"
 )
 
@@ -22,8 +24,29 @@ var errNoSupervisor = errors.New("the supervisor is restarting")
 func (w *Worker) connectSampler(p *parts) *sampler.Sampler {
 	a := p.agent
 	a.hostMemory = host.MemoryMonitor{Log: w.log, TotalMiB: p.offer.MemoryTotalMiB, OfferedMiB: p.offer.MemoryMiB}
-	a.sampler = sampler.New(a, host.Local(), diskspace.NewMeter(p.dir, p.spark.Installed))
+	worker := withStreams{agent: a, dir: p.dir, minStall: cmp.Or(w.cfg.Spark.MinStall, proclog.MinStall)}
+	a.sampler = sampler.New(worker, host.Local(), diskspace.NewMeter(p.dir, p.spark.Installed))
 	return a.sampler
+}
+
+// withStreams is a sampler.Worker that adds the streaming queries of drivers to each sample.
+type withStreams struct {
+	*agent
+	dir      jobfile.Tree
+	minStall time.Duration
+}
+
+// PublishStats implements sampler.Worker.
+func (w withStreams) PublishStats(ctx context.Context, stats wire.WorkerStats) {
+	for _, p := range stats.Processes {
+		if !model.IsDriver(p.Ref.Job) {
+			continue
+		}
+		if streams := proclog.ReadStreams(w.dir, p.Ref, time.Now(), w.minStall); len(streams) > 0 {
+			stats.Streams = append(stats.Streams, wire.DriverStreams{Ref: p.Ref, Streams: streams})
+		}
+	}
+	w.agent.PublishStats(ctx, stats)
 }
 
 // StartedProcesses implements sampler.Worker.

@@ -37,6 +37,7 @@ const (
 	ScratchLow        Kind = "SCRATCH_LOW"
 	NotMeasured       Kind = "NOT_MEASURED"
 	JobCrashing       Kind = "JOB_CRASHING"
+	StreamStalled     Kind = "STREAM_STALLED"
 	ScheduleFailing   Kind = "SCHEDULE_FAILING"
 	ScheduleSlow      Kind = "SCHEDULE_SLOW"
 	JobBlocked        Kind = "JOB_BLOCKED"
@@ -98,6 +99,7 @@ func List(c *api.ClusterView, schedules []api.ScheduleView, now time.Time, detai
 		})...)
 	}
 	out = append(out, crashingJobs(c, details)...)
+	out = append(out, StalledStreams(c.Jobs)...)
 	out = append(out, FailingSchedules(schedules)...)
 	out = append(out, slowSchedules(schedules)...)
 	if !leaderless && noWorkers == "" { // otherwise all jobs wait for the same reason

@@ -188,3 +188,18 @@ func TestShortlist_KeepsWhatListDescribes(t *testing.T) {
 		t.Errorf("with %d jobs (-all +shortlisted):\n%s", len(r.Jobs), diff)
 	}
 }
+
+func TestShortlist_KeepsALaterJobWithAStalledStream(t *testing.T) {
+	var s Shortlist
+	idle := api.JobView{State: model.JobRunning, Streams: []model.Stream{{State: model.StreamIdle}}}
+	for range MaxStatusJobs {
+		s.Add(&idle)
+	}
+	stalled := api.JobView{State: model.JobRunning, Streams: []model.Stream{{State: model.StreamStalled}}}
+	if s.Add(&idle) || !s.Add(&stalled) {
+		t.Error("beyond the oldest jobs, want only the one with a stalled stream")
+	}
+	if items := StalledStreams([]api.JobView{idle.Row(), stalled.Row()}); len(items) != 1 {
+		t.Errorf("got %+v, want one item", items)
+	}
+}

@@ -13,15 +13,18 @@ import (
 // MaxStatusJobs is how many of the oldest active jobs a status lists.
 const MaxStatusJobs = 100
 
+// maxStalled is how many later jobs with a stalled stream a status lists, so that List can count them.
+const maxStalled = 100
+
 // Shortlist selects the jobs of an api.ClusterView: the oldest MaxStatusJobs, and the few later ones that List
 // describes. The zero value is ready for use.
 type Shortlist struct {
 	Active, Crashing int // the jobs so far
-	waiting          int
+	waiting, stalled int
 }
 
 // Add counts the next active job in submission order, and reports whether the view must have it. It reads only
-// State, Live, Target and Crashing.
+// State, Live, Target, Crashing and Streams.
 func (s *Shortlist) Add(job *api.JobView) bool {
 	s.Active++
 	described := false
@@ -31,6 +34,10 @@ func (s *Shortlist) Add(job *api.JobView) bool {
 	} else if Waits(job) {
 		s.waiting++
 		described = s.waiting <= maxExplained
+	}
+	if _, ok := model.StalledStream(job.Streams); ok {
+		s.stalled++
+		described = described || s.stalled <= maxStalled
 	}
 	return described || s.Active <= MaxStatusJobs
 }
@@ -80,6 +87,19 @@ func Crash(job *api.JobView, details Details) Item {
 		item.Text += ", running again now"
 	}
 	return item
+}
+
+// StalledStreams returns an item for each job in which a streaming query has stalled.
+func StalledStreams(jobs []api.JobView) []Item {
+	return bounded(jobs, StreamStalled, func(job *api.JobView) (Item, bool) {
+		stream, ok := model.StalledStream(job.Streams)
+		if !ok {
+			return Item{}, false
+		}
+		item := jobItem(job)
+		item.Text = stream.DescribeStall()
+		return item, true
+	})
 }
 
 // restartIn returns the rest of a job's backoff in ms.

@@ -554,6 +554,8 @@ func NamedJobFromProto(source *v1.NamedJob) *model.NamedJob {
 				modelNamedJob.Notices[k] = pReplogv1NoticeToModelNotice((*source).Notices[k])
 			}
 		}
+		modelNamedJob.StalledRun = model.JobID((*source).StalledRun)
+		modelNamedJob.StalledWebhook = (*source).StalledWebhook
 		if (*source).Events != nil {
 			modelNamedJob.Events = make([]model.JobEvent, len((*source).Events))
 			for l := 0; l < len((*source).Events); l++ {
@@ -609,6 +611,8 @@ func NamedJobToProto(source *model.NamedJob) *v1.NamedJob {
 				replogv1NamedJob.DueSpans[l] = modelSpanToPReplogv1Span((*source).DueSpans[l])
 			}
 		}
+		replogv1NamedJob.StalledRun = modelJobIDToString((*source).StalledRun)
+		replogv1NamedJob.StalledWebhook = (*source).StalledWebhook
 		pReplogv1NamedJob = &replogv1NamedJob
 	}
 	return pReplogv1NamedJob

@@ -48,6 +48,27 @@ func (vs *Views) jobs(v *fsm.View, who api.Reader, req api.JobsRequest) (out api
 	return out, err
 }
 
+// countJobs implements web.Source.CountJobs.
+func (vs *Views) countJobs(v *fsm.View, req api.JobsRequest) map[model.Tenant]int {
+	req.User, req.Queue = "", ""
+	f, counts := jobFilter{vs, v, req, strings.ToLower(req.Name)}, map[model.Tenant]int{}
+	count := func(t model.Tenant, passes bool) {
+		n := counts[t]
+		if passes {
+			n++
+		}
+		counts[t] = n
+	}
+	for _, j := range activeJobs(v, "") {
+		count(model.Tenant{Queue: j.Spec.QueueName(), User: j.Spec.User}, !req.State.Terminal() && f.passesActive(j))
+	}
+	ended := req.IncludesTerminated()
+	for rec := range v.History {
+		count(model.Tenant{Queue: rec.Queue, User: rec.User}, ended && f.passesTerminated(rec))
+	}
+	return counts
+}
+
 // jobRow describes a job for a list, without its Wait. A driver's row includes its latest applications.
 func (vs *Views) jobRow(v *fsm.View, j *model.Job, who api.Reader) api.JobView {
 	if !j.IsDriver() {
@@ -135,6 +156,10 @@ func (f jobFilter) matches(id model.JobID, name string) bool {
 	if strings.Contains(strings.ToLower(name), f.name) {
 		return true
 	}
+	if number, ok := strings.CutPrefix(f.name, "#"); ok {
+		own := string(id[strings.LastIndexByte(string(id), '-')+1:])
+		return number != "" && strings.TrimLeft(own, "0") == strings.TrimLeft(number, "0")
+	}
 	return strings.HasPrefix(string(id), f.name) && len(f.name) > strings.IndexByte(string(id), '-')+1
 }
 
@@ -207,7 +232,7 @@ func (vs *Views) addJobs(v *fsm.View, who api.Reader, status *api.ClusterView) {
 
 // outline has the fields of an active job that attention.Shortlist reads. Its Target is only zero or not.
 func (vs *Views) outline(v *fsm.View, j *model.Job) api.JobView {
-	view := api.JobView{State: j.State, Crashing: vs.crashing(v, j)}
+	view := api.JobView{State: j.State, Crashing: vs.crashing(v, j), Streams: vs.Stats.Sums().Streams()[j.ID]}
 	apps := []*model.Job{j}
 	if j.IsDriver() {
 		apps = activeApps(v, j.ID)

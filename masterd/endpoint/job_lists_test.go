@@ -60,24 +60,34 @@ func TestJobs_Filters(t *testing.T) {
 	waiting := r.register(spec)
 
 	for req, want := range map[api.JobsRequest][]model.JobID{
-		{}:                                     {running, waiting},
-		{All: true}:                            {running, waiting, killed, failed},
-		{State: model.JobWaiting, All: true}:   {waiting},
-		{State: model.JobRunning}:              {running},
-		{State: model.JobFailed}:               {failed},
-		{SinceMs: killedAt}:                    {running, waiting, killed},
-		{SinceMs: killedAt + 1}:                {running, waiting},
-		{All: true, User: "bob"}:               {waiting},
-		{All: true, Name: "etl"}:               {running, killed},
-		{All: true, Name: "ETL"}:               {running, killed},
-		{All: true, Name: string(killed)}:      {killed},
-		{All: true, Name: string(sparkApp)}:    {failed},
-		{All: true, Name: "app-"}:              nil,
-		{State: api.StateCrashing}:             nil,
-		{All: true, Name: "job"}:               {failed},
-		{All: true, Queue: "none"}:             nil,
-		{Queue: model.QueueDefault, Name: "t"}: {running, waiting},
+		{}:                                   {running, waiting},
+		{All: true}:                          {running, waiting, killed, failed},
+		{State: model.JobWaiting, All: true}: {waiting},
+		{State: model.JobRunning}:            {running},
+		{State: model.JobFailed}:             {failed},
+		{SinceMs: killedAt}:                  {running, waiting, killed},
+		{SinceMs: killedAt + 1}:              {running, waiting},
+		{All: true, User: "bob"}:             {waiting},
+		{All: true, Name: "etl"}:             {running, killed},
+		{All: true, Name: "ETL"}:             {running, killed},
+		{All: true, Name: string(killed)}:    {killed},
+		{All: true, Name: string(sparkApp)}:  {failed},
+		{All: true, Name: "#" + string(waiting[len(waiting)-2:])}: {waiting},
+		{All: true, Name: "app-"}:                                 nil,
+		{State: api.StateCrashing}:                                nil,
+		{All: true, Name: "job"}:                                  {failed},
+		{All: true, Queue: "none"}:                                nil,
+		{Queue: model.QueueDefault, Name: "t"}:                    {running, waiting},
 	} {
+		counted := 0
+		for tenant, n := range r.views.countJobs(r.View(), req) {
+			if passes(req.User, tenant.User) && passes(req.Queue, tenant.Queue) {
+				counted += n
+			}
+		}
+		if counted != len(want) {
+			t.Errorf("%+v: counted %d jobs, want %d", req, counted, len(want))
+		}
 		for _, req.PageSize = range []int{0, 1} {
 			if diff := cmp.Diff(want, r.ids(req)); diff != "" {
 				t.Errorf("%+v (-want +got):\n%s", req, diff)

@@ -170,7 +170,7 @@ func (vs *Views) driverView(v *fsm.View, d *model.Job, who api.Reader) api.JobVi
 		view.BackoffLeftMs = max(0, d.BackoffUntil-vs.tick(v))
 	}
 	if e, ok := v.Attempt(d); ok {
-		view.Used = vs.Stats.Sums().Executor(e)
+		view.Used, view.Streams = vs.Stats.Sums().Executor(e), vs.Stats.Sums().Streams()[d.ID]
 	}
 	return who.Job(view)
 }

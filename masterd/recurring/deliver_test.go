@@ -44,6 +44,7 @@ type deliveryRig struct {
 	state     *teststate.State
 	commitErr error
 	requests  []request
+	streams   map[model.JobID][]model.Stream
 }
 
 type request struct {
@@ -65,7 +66,10 @@ func withDelivery(t *testing.T, test func(t *testing.T, r *deliveryRig)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var loop sync.WaitGroup
 		loop.Go(func() {
-			Run(ctx, Deps{Node: r, View: r.state.View, Hub: r.hub, Wall: time.Now, Log: hclog.NewNullLogger(), Webhooks: r.webhooks, Problems: r.problemsOf})
+			Run(ctx, Deps{
+				Node: r, View: r.state.View, Hub: r.hub, Wall: time.Now, Log: hclog.NewNullLogger(), Webhooks: r.webhooks,
+				Problems: r.problemsOf, Streams: r.sampledStreams,
+			})
 		})
 		r.stop = func() { cancel(); loop.Wait() }
 		defer r.stop()

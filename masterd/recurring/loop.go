@@ -23,7 +23,7 @@ type Node interface {
 	ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.Result, error)
 }
 
-// Deps holds the dependencies of the loop. All but Problems are required.
+// Deps holds the dependencies of the loop. All but Problems and Streams are required.
 type Deps struct {
 	Node Node
 	View func() *fsm.View
@@ -33,6 +33,8 @@ type Deps struct {
 	Prepare Preparer
 	// Problems returns a function that says what would keep the next run of a schedule from starting.
 	Problems func(*fsm.View) func(*model.NamedJob) []string
+	// Streams returns the latest samples of the streaming queries, by driver.
+	Streams func() map[model.JobID][]model.Stream
 	// WorkerTimeout is how long a new leader waits for a silent worker, before it declares it dead.
 	WorkerTimeout time.Duration
 	Log           hclog.Logger
@@ -76,6 +78,9 @@ func Run(ctx context.Context, deps Deps) error {
 	defer cancel() // after a panic, the goroutines must end before the leader can restart this loop
 	if l.Problems != nil {
 		watching.Go(func() { l.watchBlocked(ctx) })
+	}
+	if l.Streams != nil {
+		watching.Go(func() { l.watchStreams(ctx) })
 	}
 	for {
 		s := &scan{view: l.View(), now: l.Wall(), wait: watch.Interval(false)}

@@ -78,7 +78,7 @@ func whatHappened(kind model.EventKind) string {
 		return "skipped a run"
 	case model.EventBlocked:
 		return "cannot start its next run"
-	case model.EventFailed, model.EventRecovered:
+	case model.EventFailed, model.EventStalled, model.EventRecovered:
 	}
 	return string(kind)
 }

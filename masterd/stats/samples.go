@@ -39,6 +39,7 @@ const (
 	minSampleGap  = time.Second
 	maxProcesses  = 4096
 	maxFaultBytes = 200
+	maxStreams    = 1000
 
 	maxMilliCores  = 4096 * 1000
 	maxMemoryMiB   = 1 << 26 // 64 TiB
@@ -116,8 +117,27 @@ func validated(v *fsm.View, worker model.WorkerID, in wire.WorkerStats, previous
 	}
 	return wire.WorkerStats{
 		Host: clampUsed(in.Host), DiskTotalMiB: max(0, clamp(in.DiskTotalMiB, maxDiskMiB)),
-		Processes: placed, Fault: model.TrimText(model.TrimReason(in.Fault), maxFaultBytes),
+		Streams: validatedStreams(v, worker, in.Streams), Processes: placed,
+		Fault: model.TrimText(model.TrimReason(in.Fault), maxFaultBytes),
 	}
+}
+
+// validatedStreams returns a bounded copy of in, with only the drivers that were placed on worker.
+func validatedStreams(v *fsm.View, worker model.WorkerID, in []wire.DriverStreams) (out []wire.DriverStreams) {
+	room := maxStreams
+	for _, d := range in[:min(len(in), maxStreams)] {
+		ref, placed := placedRef(v, worker, d.Ref, nil)
+		streams := slices.Clone(d.Streams[:min(len(d.Streams), model.MaxDriverStreams, room)])
+		if !placed || !model.IsDriver(ref.Job) || len(streams) == 0 {
+			continue
+		}
+		for i := range streams {
+			streams[i] = streams[i].Sanitized()
+		}
+		room -= len(streams)
+		out = append(out, wire.DriverStreams{Ref: ref, Streams: streams})
+	}
+	return out
 }
 
 // placedRef reports whether a process was placed on worker. Its result equals ref, but shares the replica's string.
@@ -220,6 +240,9 @@ func (s *Store) Samples(_ context.Context, after string) (wire.SamplesPage, erro
 		age := time.Since(x.received).Milliseconds()
 		page.Samples = append(page.Samples, wire.WorkerSample{Worker: w.ID, AgeMs: age, Stats: x.WorkerStats})
 		entries += 1 + len(x.Processes)
+		for _, d := range x.Streams {
+			entries += 2 * len(d.Streams) // each is about twice as large as a process
+		}
 		if entries >= pageEntries {
 			page.Next = string(w.ID)
 			break

@@ -40,6 +40,7 @@ type Sums struct {
 	tenants  map[model.Tenant]*sum
 	queues   map[string]*sum
 	cluster  sum
+	streams  map[model.JobID][]model.Stream // by driver
 }
 
 // sum adds up processes. The zero value has none, and uses nothing.
@@ -200,6 +201,7 @@ func sumUp(
 		tick: tick, interval: interval, silence: silence, samples: samples,
 		jobs: make(map[model.JobID]*sum), workers: make(map[model.WorkerID]*sum, len(samples)),
 		tenants: make(map[model.Tenant]*sum), queues: make(map[string]*sum),
+		streams: streamsByDriver(v, samples),
 	}
 	merged := make(map[model.JobID]*jobSum)
 	var (
@@ -228,6 +230,22 @@ func sumUp(
 	}
 	return s, merged
 }
+
+// streamsByDriver returns the streaming queries of the attempts that still run.
+func streamsByDriver(v *fsm.View, samples map[model.WorkerID]*sample) map[model.JobID][]model.Stream {
+	streams := make(map[model.JobID][]model.Stream)
+	for _, x := range samples {
+		for _, d := range x.Streams {
+			if e, ok := v.Executor(d.Ref); ok && e.State == model.ExecutorRunning {
+				streams[e.Job] = d.Streams
+			}
+		}
+	}
+	return streams
+}
+
+// Streams returns the streaming queries of each running driver that has any. The caller must not modify them.
+func (s *Sums) Streams() map[model.JobID][]model.Stream { return s.streams }
 
 // overdueWorkers returns the workers without a sample, except those that have only just joined or come back.
 func (s *Sums) overdueWorkers(v *fsm.View) map[model.WorkerID]bool {

@@ -3,6 +3,7 @@ package stats
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -208,5 +209,26 @@ func TestStandby_CopiesEveryPageWithItsAge(t *testing.T) {
 		time.Sleep(time.Second)
 		standby.update(t.Context())
 		equal(t, "old samples", len(standby.samples), 0)
+	})
+}
+
+func TestStreams_AreThoseOfTheWorkersOwnRunningDrivers(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		w := newWorld(t, "c", "liar", "other")
+		s := w.store("m1", "")
+		own, foreign := w.driver("ann", "liar"), w.driver("bob", "other")
+		absurd := slices.Repeat([]model.Stream{{Name: "\x1b", State: "x", ProgressAt: "x", InputRate: math.NaN(), BacklogUnit: "x", BusyMs: -1}}, 99)
+		var lie wire.WorkerStats
+		for _, id := range []model.JobID{own, foreign} {
+			w.setState(id, model.ExecutorRunning)
+			lie.Streams = append(lie.Streams, wire.DriverStreams{Ref: id.Ref(1), Streams: absurd})
+		}
+		s.Report("liar", lie)
+		s.update(t.Context())
+		want := slices.Repeat([]model.Stream{{Name: `\x1b`, State: model.StreamStarting}}, model.MaxDriverStreams)
+		equal(t, "streams", s.Sums().Streams(), map[model.JobID][]model.Stream{own: want})
+		w.kill(own)
+		s.update(t.Context())
+		equal(t, "streams after the kill", len(s.Sums().Streams()), 0)
 	})
 }

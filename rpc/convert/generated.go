@@ -1128,6 +1128,12 @@ func JobViewFromProto(source *v1.JobView) api.JobView {
 			}
 		}
 		apiJobView.AppName = (*source).AppName
+		if (*source).Streams != nil {
+			apiJobView.Streams = make([]model.Stream, len((*source).Streams))
+			for m := 0; m < len((*source).Streams); m++ {
+				apiJobView.Streams[m] = pClusterv1StreamToModelStream((*source).Streams[m])
+			}
+		}
 	}
 	return apiJobView
 }
@@ -1215,6 +1221,12 @@ func JobViewToProto(source api.JobView) *v1.JobView {
 		clusterv1JobView.Apps = make([]string, len(source.Apps))
 		for l := 0; l < len(source.Apps); l++ {
 			clusterv1JobView.Apps[l] = modelJobIDToString(source.Apps[l])
+		}
+	}
+	if source.Streams != nil {
+		clusterv1JobView.Streams = make([]*v1.Stream, len(source.Streams))
+		for m := 0; m < len(source.Streams); m++ {
+			clusterv1JobView.Streams[m] = modelStreamToPClusterv1Stream(source.Streams[m])
 		}
 	}
 	return &clusterv1JobView
@@ -2873,6 +2885,12 @@ func WorkerStatsFromProto(source *v1.WorkerStats) wire.WorkerStats {
 				wireWorkerStats.Processes[i] = pClusterv1ProcessStatsToWireProcessStats((*source).Processes[i])
 			}
 		}
+		if (*source).Streams != nil {
+			wireWorkerStats.Streams = make([]wire.DriverStreams, len((*source).Streams))
+			for j := 0; j < len((*source).Streams); j++ {
+				wireWorkerStats.Streams[j] = pClusterv1DriverStreamsToWireDriverStreams((*source).Streams[j])
+			}
+		}
 		wireWorkerStats.Fault = (*source).Fault
 	}
 	return wireWorkerStats
@@ -2889,6 +2907,12 @@ func WorkerStatsToProto(source wire.WorkerStats) *v1.WorkerStats {
 		}
 	}
 	clusterv1WorkerStats.Fault = source.Fault
+	if source.Streams != nil {
+		clusterv1WorkerStats.Streams = make([]*v1.DriverStreams, len(source.Streams))
+		for j := 0; j < len(source.Streams); j++ {
+			clusterv1WorkerStats.Streams[j] = wireDriverStreamsToPClusterv1DriverStreams(source.Streams[j])
+		}
+	}
 	return &clusterv1WorkerStats
 }
 
@@ -3563,6 +3587,20 @@ func modelResourcesToMapStringPClusterv1Addresses(source model.Resources) map[st
 	return mapStringPClusterv1Addresses
 }
 
+func modelStreamToPClusterv1Stream(source model.Stream) *v1.Stream {
+	var clusterv1Stream v1.Stream
+	clusterv1Stream.Name = source.Name
+	clusterv1Stream.State = string(source.State)
+	clusterv1Stream.Batch = source.Batch
+	clusterv1Stream.ProgressAt = source.ProgressAt
+	clusterv1Stream.InputRate = source.InputRate
+	clusterv1Stream.Backlog = source.Backlog
+	clusterv1Stream.BacklogUnit = source.BacklogUnit
+	clusterv1Stream.BusyMs = source.BusyMs
+	clusterv1Stream.UsualMs = source.UsualMs
+	return &clusterv1Stream
+}
+
 func modelUsedToPClusterv1Used(source model.Used) *v1.Used {
 	var clusterv1Used v1.Used
 	clusterv1Used.MilliCores = source.MilliCores
@@ -4025,6 +4063,20 @@ func pClusterv1DriverProcessToPApiDriverProcess(source *v1.DriverProcess) *api.D
 		pApiDriverProcess = &apiDriverProcess
 	}
 	return pApiDriverProcess
+}
+
+func pClusterv1DriverStreamsToWireDriverStreams(source *v1.DriverStreams) wire.DriverStreams {
+	var wireDriverStreams wire.DriverStreams
+	if source != nil {
+		wireDriverStreams.Ref = ExecutorRefFromProto((*source).Ref)
+		if (*source).Streams != nil {
+			wireDriverStreams.Streams = make([]model.Stream, len((*source).Streams))
+			for i := 0; i < len((*source).Streams); i++ {
+				wireDriverStreams.Streams[i] = pClusterv1StreamToModelStream((*source).Streams[i])
+			}
+		}
+	}
+	return wireDriverStreams
 }
 
 func pClusterv1DueViewToPApiDueView(source *v1.DueView) *api.DueView {
@@ -4542,6 +4594,22 @@ func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec
 	return pModelSparkSpec
 }
 
+func pClusterv1StreamToModelStream(source *v1.Stream) model.Stream {
+	var modelStream model.Stream
+	if source != nil {
+		modelStream.Name = (*source).Name
+		modelStream.State = model.StreamState((*source).State)
+		modelStream.Batch = (*source).Batch
+		modelStream.ProgressAt = (*source).ProgressAt
+		modelStream.InputRate = (*source).InputRate
+		modelStream.Backlog = (*source).Backlog
+		modelStream.BacklogUnit = (*source).BacklogUnit
+		modelStream.BusyMs = (*source).BusyMs
+		modelStream.UsualMs = (*source).UsualMs
+	}
+	return modelStream
+}
+
 func pClusterv1UsageHoursToApiUsageHours(source *v1.UsageHours) api.UsageHours {
 	var apiUsageHours api.UsageHours
 	if source != nil {
@@ -4819,6 +4887,18 @@ func wireArchiveObjectToPClusterv1ArchiveObject(source wire.ArchiveObject) *v1.A
 	clusterv1ArchiveObject.Name = source.Name
 	clusterv1ArchiveObject.Data = source.Data
 	return &clusterv1ArchiveObject
+}
+
+func wireDriverStreamsToPClusterv1DriverStreams(source wire.DriverStreams) *v1.DriverStreams {
+	var clusterv1DriverStreams v1.DriverStreams
+	clusterv1DriverStreams.Ref = ExecutorRefToProto(source.Ref)
+	if source.Streams != nil {
+		clusterv1DriverStreams.Streams = make([]*v1.Stream, len(source.Streams))
+		for i := 0; i < len(source.Streams); i++ {
+			clusterv1DriverStreams.Streams[i] = modelStreamToPClusterv1Stream(source.Streams[i])
+		}
+	}
+	return &clusterv1DriverStreams
 }
 
 func wireLaunchSpecToPClusterv1LaunchSpec(source wire.LaunchSpec) *v1.LaunchSpec {

@@ -36,7 +36,7 @@ var sharedName = regexp.MustCompile(`"(\.hearth-[\w.-]+|_?HEARTH_\w+|[Hh]earth-[
 func TestNames_AreTheSameInGo(t *testing.T) {
 	onlyInJava := []string{
 		".hearth-marker-", "hearth-allocation", "hearth-progress", "hearth-warm-up",
-		"hearth-tokens", "hearth-stages", ".hearth-python-line",
+		"hearth-tokens", "hearth-stages", "hearth-streams", ".hearth-python-line",
 	}
 	var goSource strings.Builder
 	for _, pattern := range []string{

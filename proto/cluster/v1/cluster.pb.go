@@ -3319,8 +3319,10 @@ type JobView struct {
 	Killing         bool     `protobuf:"varint,107,opt,name=killing,proto3" json:"killing,omitempty"`
 	Errored         bool     `protobuf:"varint,108,opt,name=errored,proto3" json:"errored,omitempty"`
 	Apps            []string `protobuf:"bytes,109,rep,name=apps,proto3" json:"apps,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// A list has only the first query that has stalled.
+	Streams       []*Stream `protobuf:"bytes,111,rep,name=streams,proto3" json:"streams,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobView) Reset() {
@@ -3755,6 +3757,13 @@ func (x *JobView) GetErrored() bool {
 func (x *JobView) GetApps() []string {
 	if x != nil {
 		return x.Apps
+	}
+	return nil
+}
+
+func (x *JobView) GetStreams() []*Stream {
+	if x != nil {
+		return x.Streams
 	}
 	return nil
 }
@@ -4931,7 +4940,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe4\x10\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x11\n" +
 	"\aJobView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4997,7 +5006,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0fbackoff_left_ms\x18j \x01(\x03R\rbackoffLeftMs\x12\x18\n" +
 	"\akilling\x18k \x01(\bR\akilling\x12\x18\n" +
 	"\aerrored\x18l \x01(\bR\aerrored\x12\x12\n" +
-	"\x04apps\x18m \x03(\tR\x04apps\x1aA\n" +
+	"\x04apps\x18m \x03(\tR\x04apps\x123\n" +
+	"\astreams\x18o \x03(\v2\x19.hearth.cluster.v1.StreamR\astreams\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x95\x01\n" +
@@ -5213,11 +5223,12 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*DrainTerms)(nil),                // 63: hearth.cluster.v1.DrainTerms
 	(*JobSpecView)(nil),               // 64: hearth.cluster.v1.JobSpecView
 	(*Overhead)(nil),                  // 65: hearth.cluster.v1.Overhead
-	(*Profile)(nil),                   // 66: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 67: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 68: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 69: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 70: hearth.cluster.v1.LogChunk
+	(*Stream)(nil),                    // 66: hearth.cluster.v1.Stream
+	(*Profile)(nil),                   // 67: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 68: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 69: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 70: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 71: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	62, // 0: hearth.cluster.v1.SubmitJobRequest.spec:type_name -> hearth.cluster.v1.JobSpec
@@ -5265,72 +5276,73 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	42, // 42: hearth.cluster.v1.JobView.wait:type_name -> hearth.cluster.v1.WaitView
 	43, // 43: hearth.cluster.v1.JobView.driver:type_name -> hearth.cluster.v1.DriverProcess
 	47, // 44: hearth.cluster.v1.JobView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	65, // 45: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
-	59, // 46: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
-	60, // 47: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
-	61, // 48: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	45, // 49: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
-	66, // 50: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	67, // 51: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	67, // 52: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	67, // 53: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 54: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
-	2,  // 55: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 56: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
-	4,  // 57: hearth.cluster.v1.Cluster.KillJobs:input_type -> hearth.cluster.v1.KillJobsRequest
-	7,  // 58: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	8,  // 59: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	9,  // 60: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	68, // 61: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	11, // 62: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
-	68, // 63: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	12, // 64: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
-	14, // 65: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
-	68, // 66: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	15, // 67: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
-	68, // 68: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	22, // 69: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	68, // 70: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	24, // 71: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	25, // 72: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	68, // 73: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	68, // 74: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	69, // 75: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	68, // 76: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	28, // 77: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	18, // 78: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	19, // 79: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	1,  // 80: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
-	68, // 81: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	68, // 82: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
-	5,  // 83: hearth.cluster.v1.Cluster.KillJobs:output_type -> hearth.cluster.v1.KillJobsResponse
-	68, // 84: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	68, // 85: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	68, // 86: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	36, // 87: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	36, // 88: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
-	37, // 89: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	13, // 90: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
-	41, // 91: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
-	16, // 92: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	41, // 93: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
-	31, // 94: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	68, // 95: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	23, // 96: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	68, // 97: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	68, // 98: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	26, // 99: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	27, // 100: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	70, // 101: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	29, // 102: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	29, // 103: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	20, // 104: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	20, // 105: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	80, // [80:106] is the sub-list for method output_type
-	54, // [54:80] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	66, // 45: hearth.cluster.v1.JobView.streams:type_name -> hearth.cluster.v1.Stream
+	65, // 46: hearth.cluster.v1.DriverProcess.overhead:type_name -> hearth.cluster.v1.Overhead
+	59, // 47: hearth.cluster.v1.DriverProcess.resources:type_name -> hearth.cluster.v1.DriverProcess.ResourcesEntry
+	60, // 48: hearth.cluster.v1.AmountView.resources:type_name -> hearth.cluster.v1.AmountView.ResourcesEntry
+	61, // 49: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	45, // 50: hearth.cluster.v1.ExecutorView.used:type_name -> hearth.cluster.v1.UsedView
+	67, // 51: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	68, // 52: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	68, // 53: hearth.cluster.v1.WorkerView.ResourcesAllocatedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	68, // 54: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 55: hearth.cluster.v1.Cluster.SubmitJob:input_type -> hearth.cluster.v1.SubmitJobRequest
+	2,  // 56: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 57: hearth.cluster.v1.Cluster.KillJob:input_type -> hearth.cluster.v1.KillJobRequest
+	4,  // 58: hearth.cluster.v1.Cluster.KillJobs:input_type -> hearth.cluster.v1.KillJobsRequest
+	7,  // 59: hearth.cluster.v1.Cluster.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	8,  // 60: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	9,  // 61: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	69, // 62: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	11, // 63: hearth.cluster.v1.Cluster.AwaitLeader:input_type -> hearth.cluster.v1.AwaitLeaderRequest
+	69, // 64: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	12, // 65: hearth.cluster.v1.Cluster.Jobs:input_type -> hearth.cluster.v1.JobsRequest
+	14, // 66: hearth.cluster.v1.Cluster.Job:input_type -> hearth.cluster.v1.JobRequest
+	69, // 67: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	15, // 68: hearth.cluster.v1.Cluster.WaitJob:input_type -> hearth.cluster.v1.WaitJobRequest
+	69, // 69: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	22, // 70: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	69, // 71: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	24, // 72: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	25, // 73: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	69, // 74: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	69, // 75: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	70, // 76: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	69, // 77: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	28, // 78: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	18, // 79: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	19, // 80: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	1,  // 81: hearth.cluster.v1.Cluster.SubmitJob:output_type -> hearth.cluster.v1.SubmitJobResponse
+	69, // 82: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	69, // 83: hearth.cluster.v1.Cluster.KillJob:output_type -> hearth.cluster.v1.Empty
+	5,  // 84: hearth.cluster.v1.Cluster.KillJobs:output_type -> hearth.cluster.v1.KillJobsResponse
+	69, // 85: hearth.cluster.v1.Cluster.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	69, // 86: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	69, // 87: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	36, // 88: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	36, // 89: hearth.cluster.v1.Cluster.AwaitLeader:output_type -> hearth.cluster.v1.StalenessView
+	37, // 90: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	13, // 91: hearth.cluster.v1.Cluster.Jobs:output_type -> hearth.cluster.v1.JobsResponse
+	41, // 92: hearth.cluster.v1.Cluster.Job:output_type -> hearth.cluster.v1.JobView
+	16, // 93: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	41, // 94: hearth.cluster.v1.Cluster.WaitJob:output_type -> hearth.cluster.v1.JobView
+	31, // 95: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	69, // 96: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	23, // 97: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	69, // 98: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	69, // 99: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	26, // 100: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	27, // 101: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	71, // 102: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	29, // 103: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	29, // 104: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	20, // 105: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	20, // 106: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	81, // [81:107] is the sub-list for method output_type
+	55, // [55:81] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }

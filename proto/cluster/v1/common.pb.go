@@ -2010,6 +2010,115 @@ func (x *PageRequest) GetPageToken() string {
 	return ""
 }
 
+// A sample of one streaming query.
+type Stream struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Batch         int64                  `protobuf:"varint,3,opt,name=batch,proto3" json:"batch,omitempty"`
+	ProgressAt    string                 `protobuf:"bytes,4,opt,name=progress_at,json=progressAt,proto3" json:"progress_at,omitempty"`
+	InputRate     float64                `protobuf:"fixed64,5,opt,name=input_rate,json=inputRate,proto3" json:"input_rate,omitempty"`
+	Backlog       int64                  `protobuf:"varint,6,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	BacklogUnit   string                 `protobuf:"bytes,7,opt,name=backlog_unit,json=backlogUnit,proto3" json:"backlog_unit,omitempty"`
+	BusyMs        int64                  `protobuf:"varint,8,opt,name=busy_ms,json=busyMs,proto3" json:"busy_ms,omitempty"`
+	UsualMs       int64                  `protobuf:"varint,9,opt,name=usual_ms,json=usualMs,proto3" json:"usual_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stream) Reset() {
+	*x = Stream{}
+	mi := &file_cluster_v1_common_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stream) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stream) ProtoMessage() {}
+
+func (x *Stream) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_common_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stream.ProtoReflect.Descriptor instead.
+func (*Stream) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Stream) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Stream) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Stream) GetBatch() int64 {
+	if x != nil {
+		return x.Batch
+	}
+	return 0
+}
+
+func (x *Stream) GetProgressAt() string {
+	if x != nil {
+		return x.ProgressAt
+	}
+	return ""
+}
+
+func (x *Stream) GetInputRate() float64 {
+	if x != nil {
+		return x.InputRate
+	}
+	return 0
+}
+
+func (x *Stream) GetBacklog() int64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
+}
+
+func (x *Stream) GetBacklogUnit() string {
+	if x != nil {
+		return x.BacklogUnit
+	}
+	return ""
+}
+
+func (x *Stream) GetBusyMs() int64 {
+	if x != nil {
+		return x.BusyMs
+	}
+	return 0
+}
+
+func (x *Stream) GetUsualMs() int64 {
+	if x != nil {
+		return x.UsualMs
+	}
+	return 0
+}
+
 var File_cluster_v1_common_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_common_proto_rawDesc = "" +
@@ -2228,7 +2337,19 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\vPageRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x03R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken*\xe1\x03\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\"\xf9\x01\n" +
+	"\x06Stream\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
+	"\x05batch\x18\x03 \x01(\x03R\x05batch\x12\x1f\n" +
+	"\vprogress_at\x18\x04 \x01(\tR\n" +
+	"progressAt\x12\x1d\n" +
+	"\n" +
+	"input_rate\x18\x05 \x01(\x01R\tinputRate\x12\x18\n" +
+	"\abacklog\x18\x06 \x01(\x03R\abacklog\x12!\n" +
+	"\fbacklog_unit\x18\a \x01(\tR\vbacklogUnit\x12\x17\n" +
+	"\abusy_ms\x18\b \x01(\x03R\x06busyMs\x12\x19\n" +
+	"\busual_ms\x18\t \x01(\x03R\ausualMs*\xe1\x03\n" +
 	"\tErrorCode\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_CODE_NOT_LEADER\x10\x01\x12\x18\n" +
@@ -2262,7 +2383,7 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_cluster_v1_common_proto_goTypes = []any{
 	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
 	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
@@ -2287,38 +2408,39 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	(*LogChunk)(nil),        // 20: hearth.cluster.v1.LogChunk
 	(*DrainTerms)(nil),      // 21: hearth.cluster.v1.DrainTerms
 	(*PageRequest)(nil),     // 22: hearth.cluster.v1.PageRequest
-	nil,                     // 23: hearth.cluster.v1.Profile.ResourcesEntry
-	nil,                     // 24: hearth.cluster.v1.ProcessSpec.RequireEntry
-	nil,                     // 25: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
-	nil,                     // 26: hearth.cluster.v1.ProcessSpec.SecretsEntry
-	nil,                     // 27: hearth.cluster.v1.ProcessView.RequireEntry
-	nil,                     // 28: hearth.cluster.v1.JobSpec.PreferEntry
-	nil,                     // 29: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
-	nil,                     // 30: hearth.cluster.v1.OwnSettings.PropertiesEntry
-	nil,                     // 31: hearth.cluster.v1.JobSpecView.PreferEntry
+	(*Stream)(nil),          // 23: hearth.cluster.v1.Stream
+	nil,                     // 24: hearth.cluster.v1.Profile.ResourcesEntry
+	nil,                     // 25: hearth.cluster.v1.ProcessSpec.RequireEntry
+	nil,                     // 26: hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+	nil,                     // 27: hearth.cluster.v1.ProcessSpec.SecretsEntry
+	nil,                     // 28: hearth.cluster.v1.ProcessView.RequireEntry
+	nil,                     // 29: hearth.cluster.v1.JobSpec.PreferEntry
+	nil,                     // 30: hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+	nil,                     // 31: hearth.cluster.v1.OwnSettings.PropertiesEntry
+	nil,                     // 32: hearth.cluster.v1.JobSpecView.PreferEntry
 }
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
-	23, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
+	24, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
 	8,  // 2: hearth.cluster.v1.Profile.overhead:type_name -> hearth.cluster.v1.Overhead
 	9,  // 3: hearth.cluster.v1.ProcessSpec.command:type_name -> hearth.cluster.v1.Command
 	10, // 4: hearth.cluster.v1.ProcessSpec.files:type_name -> hearth.cluster.v1.File
 	18, // 5: hearth.cluster.v1.ProcessSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	24, // 6: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
-	25, // 7: hearth.cluster.v1.ProcessSpec.spark_properties:type_name -> hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
+	25, // 6: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
+	26, // 7: hearth.cluster.v1.ProcessSpec.spark_properties:type_name -> hearth.cluster.v1.ProcessSpec.SparkPropertiesEntry
 	12, // 8: hearth.cluster.v1.ProcessSpec.python:type_name -> hearth.cluster.v1.Python
-	26, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
-	27, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
+	27, // 9: hearth.cluster.v1.ProcessSpec.secrets:type_name -> hearth.cluster.v1.ProcessSpec.SecretsEntry
+	28, // 10: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
 	7,  // 11: hearth.cluster.v1.JobSpec.profile:type_name -> hearth.cluster.v1.Profile
 	11, // 12: hearth.cluster.v1.JobSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	28, // 13: hearth.cluster.v1.JobSpec.prefer:type_name -> hearth.cluster.v1.JobSpec.PreferEntry
+	29, // 13: hearth.cluster.v1.JobSpec.prefer:type_name -> hearth.cluster.v1.JobSpec.PreferEntry
 	16, // 14: hearth.cluster.v1.JobSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
 	7,  // 15: hearth.cluster.v1.JobSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
-	29, // 16: hearth.cluster.v1.JobSpec.executor_require:type_name -> hearth.cluster.v1.JobSpec.ExecutorRequireEntry
+	30, // 16: hearth.cluster.v1.JobSpec.executor_require:type_name -> hearth.cluster.v1.JobSpec.ExecutorRequireEntry
 	15, // 17: hearth.cluster.v1.JobSpec.own_settings:type_name -> hearth.cluster.v1.OwnSettings
-	30, // 18: hearth.cluster.v1.OwnSettings.properties:type_name -> hearth.cluster.v1.OwnSettings.PropertiesEntry
+	31, // 18: hearth.cluster.v1.OwnSettings.properties:type_name -> hearth.cluster.v1.OwnSettings.PropertiesEntry
 	13, // 19: hearth.cluster.v1.JobSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
-	31, // 20: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
+	32, // 20: hearth.cluster.v1.JobSpecView.prefer:type_name -> hearth.cluster.v1.JobSpecView.PreferEntry
 	4,  // 21: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
 	22, // [22:22] is the sub-list for method output_type
 	22, // [22:22] is the sub-list for method input_type
@@ -2339,7 +2461,7 @@ func file_cluster_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_common_proto_rawDesc), len(file_cluster_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

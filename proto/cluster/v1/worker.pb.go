@@ -1209,6 +1209,7 @@ type WorkerStats struct {
 	DiskTotalMib  int64                  `protobuf:"zigzag64,2,opt,name=disk_total_mib,json=diskTotalMib,proto3" json:"disk_total_mib,omitempty"`
 	Processes     []*ProcessStats        `protobuf:"bytes,3,rep,name=processes,proto3" json:"processes,omitempty"`
 	Fault         string                 `protobuf:"bytes,4,opt,name=fault,proto3" json:"fault,omitempty"`
+	Streams       []*DriverStreams       `protobuf:"bytes,5,rep,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1271,6 +1272,65 @@ func (x *WorkerStats) GetFault() string {
 	return ""
 }
 
+func (x *WorkerStats) GetStreams() []*DriverStreams {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+type DriverStreams struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Streams       []*Stream              `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DriverStreams) Reset() {
+	*x = DriverStreams{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DriverStreams) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DriverStreams) ProtoMessage() {}
+
+func (x *DriverStreams) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DriverStreams.ProtoReflect.Descriptor instead.
+func (*DriverStreams) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DriverStreams) GetRef() *ExecutorRef {
+	if x != nil {
+		return x.Ref
+	}
+	return nil
+}
+
+func (x *DriverStreams) GetStreams() []*Stream {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
 // The response to WorkerStats in a large cluster: how long to wait before sending the next.
 type StatsPause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1281,7 +1341,7 @@ type StatsPause struct {
 
 func (x *StatsPause) Reset() {
 	*x = StatsPause{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1353,7 @@ func (x *StatsPause) String() string {
 func (*StatsPause) ProtoMessage() {}
 
 func (x *StatsPause) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[11]
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1366,7 @@ func (x *StatsPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsPause.ProtoReflect.Descriptor instead.
 func (*StatsPause) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StatsPause) GetMs() int64 {
@@ -1328,7 +1388,7 @@ type ProcessStats struct {
 
 func (x *ProcessStats) Reset() {
 	*x = ProcessStats{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1400,7 @@ func (x *ProcessStats) String() string {
 func (*ProcessStats) ProtoMessage() {}
 
 func (x *ProcessStats) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1413,7 @@ func (x *ProcessStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStats.ProtoReflect.Descriptor instead.
 func (*ProcessStats) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProcessStats) GetRef() *ExecutorRef {
@@ -1395,7 +1455,7 @@ type Used struct {
 
 func (x *Used) Reset() {
 	*x = Used{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1467,7 @@ func (x *Used) String() string {
 func (*Used) ProtoMessage() {}
 
 func (x *Used) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1480,7 @@ func (x *Used) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Used.ProtoReflect.Descriptor instead.
 func (*Used) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Used) GetMilliCores() int64 {
@@ -1453,7 +1513,7 @@ type WorkerLeave struct {
 
 func (x *WorkerLeave) Reset() {
 	*x = WorkerLeave{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1525,7 @@ func (x *WorkerLeave) String() string {
 func (*WorkerLeave) ProtoMessage() {}
 
 func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1538,7 @@ func (x *WorkerLeave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeave.ProtoReflect.Descriptor instead.
 func (*WorkerLeave) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerLeave) GetReason() string {
@@ -1507,7 +1567,7 @@ type WorkerWelcome struct {
 
 func (x *WorkerWelcome) Reset() {
 	*x = WorkerWelcome{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1519,7 +1579,7 @@ func (x *WorkerWelcome) String() string {
 func (*WorkerWelcome) ProtoMessage() {}
 
 func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1532,7 +1592,7 @@ func (x *WorkerWelcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerWelcome.ProtoReflect.Descriptor instead.
 func (*WorkerWelcome) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkerWelcome) GetFence() *Fence {
@@ -1600,7 +1660,7 @@ type ReportAck struct {
 
 func (x *ReportAck) Reset() {
 	*x = ReportAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1672,7 @@ func (x *ReportAck) String() string {
 func (*ReportAck) ProtoMessage() {}
 
 func (x *ReportAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1685,7 @@ func (x *ReportAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAck.ProtoReflect.Descriptor instead.
 func (*ReportAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportAck) GetSeq() uint64 {
@@ -1671,7 +1731,7 @@ type LaunchRequest struct {
 
 func (x *LaunchRequest) Reset() {
 	*x = LaunchRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1743,7 @@ func (x *LaunchRequest) String() string {
 func (*LaunchRequest) ProtoMessage() {}
 
 func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1756,7 @@ func (x *LaunchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequest.ProtoReflect.Descriptor instead.
 func (*LaunchRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LaunchRequest) GetFence() *Fence {
@@ -1851,7 +1911,7 @@ type LaunchSpec struct {
 
 func (x *LaunchSpec) Reset() {
 	*x = LaunchSpec{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1923,7 @@ func (x *LaunchSpec) String() string {
 func (*LaunchSpec) ProtoMessage() {}
 
 func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +1936,7 @@ func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchSpec.ProtoReflect.Descriptor instead.
 func (*LaunchSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LaunchSpec) GetProcessSpec() *ProcessSpec {
@@ -1960,7 +2020,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2032,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2045,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Gang) GetAttempt() int64 {
@@ -2022,7 +2082,7 @@ type LaunchRequests struct {
 
 func (x *LaunchRequests) Reset() {
 	*x = LaunchRequests{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2094,7 @@ func (x *LaunchRequests) String() string {
 func (*LaunchRequests) ProtoMessage() {}
 
 func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2107,7 @@ func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequests.ProtoReflect.Descriptor instead.
 func (*LaunchRequests) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LaunchRequests) GetFence() *Fence {
@@ -2087,7 +2147,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2159,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2172,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *KillRequest) GetFence() *Fence {
@@ -2169,7 +2229,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2241,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2254,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PurgeRequest) GetFence() *Fence {
@@ -2221,7 +2281,7 @@ type AppEndedNotice struct {
 
 func (x *AppEndedNotice) Reset() {
 	*x = AppEndedNotice{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2293,7 @@ func (x *AppEndedNotice) String() string {
 func (*AppEndedNotice) ProtoMessage() {}
 
 func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[23]
+	mi := &file_cluster_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2306,7 @@ func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEndedNotice.ProtoReflect.Descriptor instead.
 func (*AppEndedNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AppEndedNotice) GetFence() *Fence {
@@ -2273,7 +2333,7 @@ type Reregister struct {
 
 func (x *Reregister) Reset() {
 	*x = Reregister{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[24]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2345,7 @@ func (x *Reregister) String() string {
 func (*Reregister) ProtoMessage() {}
 
 func (x *Reregister) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[24]
+	mi := &file_cluster_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2358,7 @@ func (x *Reregister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reregister.ProtoReflect.Descriptor instead.
 func (*Reregister) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Reregister) GetFence() *Fence {
@@ -2323,7 +2383,7 @@ type LeaveAck struct {
 
 func (x *LeaveAck) Reset() {
 	*x = LeaveAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[25]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2395,7 @@ func (x *LeaveAck) String() string {
 func (*LeaveAck) ProtoMessage() {}
 
 func (x *LeaveAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[25]
+	mi := &file_cluster_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2408,7 @@ func (x *LeaveAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAck.ProtoReflect.Descriptor instead.
 func (*LeaveAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 type WorkerRestart struct {
@@ -2360,7 +2420,7 @@ type WorkerRestart struct {
 
 func (x *WorkerRestart) Reset() {
 	*x = WorkerRestart{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[26]
+	mi := &file_cluster_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2432,7 @@ func (x *WorkerRestart) String() string {
 func (*WorkerRestart) ProtoMessage() {}
 
 func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[26]
+	mi := &file_cluster_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2445,7 @@ func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRestart.ProtoReflect.Descriptor instead.
 func (*WorkerRestart) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WorkerRestart) GetWindowMs() int64 {
@@ -2403,7 +2463,7 @@ type WorkerStopping struct {
 
 func (x *WorkerStopping) Reset() {
 	*x = WorkerStopping{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[27]
+	mi := &file_cluster_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +2475,7 @@ func (x *WorkerStopping) String() string {
 func (*WorkerStopping) ProtoMessage() {}
 
 func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[27]
+	mi := &file_cluster_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +2488,7 @@ func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStopping.ProtoReflect.Descriptor instead.
 func (*WorkerStopping) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 type RestartAck struct {
@@ -2439,7 +2499,7 @@ type RestartAck struct {
 
 func (x *RestartAck) Reset() {
 	*x = RestartAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[28]
+	mi := &file_cluster_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2451,7 +2511,7 @@ func (x *RestartAck) String() string {
 func (*RestartAck) ProtoMessage() {}
 
 func (x *RestartAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[28]
+	mi := &file_cluster_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2464,7 +2524,7 @@ func (x *RestartAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartAck.ProtoReflect.Descriptor instead.
 func (*RestartAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 type DrainAck struct {
@@ -2477,7 +2537,7 @@ type DrainAck struct {
 
 func (x *DrainAck) Reset() {
 	*x = DrainAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[29]
+	mi := &file_cluster_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2549,7 @@ func (x *DrainAck) String() string {
 func (*DrainAck) ProtoMessage() {}
 
 func (x *DrainAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[29]
+	mi := &file_cluster_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2562,7 @@ func (x *DrainAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAck.ProtoReflect.Descriptor instead.
 func (*DrainAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DrainAck) GetRefused() string {
@@ -2628,12 +2688,16 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +
 	"\texecutors\x18\x03 \x03(\v2!.hearth.cluster.v1.ExecutorReportR\texecutors\x12\x1c\n" +
 	"\tarchiving\x18\x04 \x01(\bR\tarchiving\x12\x16\n" +
-	"\x06purged\x18\x05 \x01(\x03R\x06purged\"\xb5\x01\n" +
+	"\x06purged\x18\x05 \x01(\x03R\x06purged\"\xf1\x01\n" +
 	"\vWorkerStats\x12+\n" +
 	"\x04host\x18\x01 \x01(\v2\x17.hearth.cluster.v1.UsedR\x04host\x12$\n" +
 	"\x0edisk_total_mib\x18\x02 \x01(\x12R\fdiskTotalMib\x12=\n" +
 	"\tprocesses\x18\x03 \x03(\v2\x1f.hearth.cluster.v1.ProcessStatsR\tprocesses\x12\x14\n" +
-	"\x05fault\x18\x04 \x01(\tR\x05fault\"\x1c\n" +
+	"\x05fault\x18\x04 \x01(\tR\x05fault\x12:\n" +
+	"\astreams\x18\x05 \x03(\v2 .hearth.cluster.v1.DriverStreamsR\astreams\"v\n" +
+	"\rDriverStreams\x120\n" +
+	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x123\n" +
+	"\astreams\x18\x02 \x03(\v2\x19.hearth.cluster.v1.StreamR\astreams\"\x1c\n" +
 	"\n" +
 	"StatsPause\x12\x0e\n" +
 	"\x02ms\x18\x01 \x01(\x03R\x02ms\"\xb1\x01\n" +
@@ -2762,7 +2826,7 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_cluster_v1_worker_proto_goTypes = []any{
 	(*CheckDirectoryRequest)(nil),  // 0: hearth.cluster.v1.CheckDirectoryRequest
 	(*CheckDirectoryResponse)(nil), // 1: hearth.cluster.v1.CheckDirectoryResponse
@@ -2775,105 +2839,110 @@ var file_cluster_v1_worker_proto_goTypes = []any{
 	(*ExecutorReport)(nil),         // 8: hearth.cluster.v1.ExecutorReport
 	(*WorkerReport)(nil),           // 9: hearth.cluster.v1.WorkerReport
 	(*WorkerStats)(nil),            // 10: hearth.cluster.v1.WorkerStats
-	(*StatsPause)(nil),             // 11: hearth.cluster.v1.StatsPause
-	(*ProcessStats)(nil),           // 12: hearth.cluster.v1.ProcessStats
-	(*Used)(nil),                   // 13: hearth.cluster.v1.Used
-	(*WorkerLeave)(nil),            // 14: hearth.cluster.v1.WorkerLeave
-	(*WorkerWelcome)(nil),          // 15: hearth.cluster.v1.WorkerWelcome
-	(*ReportAck)(nil),              // 16: hearth.cluster.v1.ReportAck
-	(*LaunchRequest)(nil),          // 17: hearth.cluster.v1.LaunchRequest
-	(*LaunchSpec)(nil),             // 18: hearth.cluster.v1.LaunchSpec
-	(*Gang)(nil),                   // 19: hearth.cluster.v1.Gang
-	(*LaunchRequests)(nil),         // 20: hearth.cluster.v1.LaunchRequests
-	(*KillRequest)(nil),            // 21: hearth.cluster.v1.KillRequest
-	(*PurgeRequest)(nil),           // 22: hearth.cluster.v1.PurgeRequest
-	(*AppEndedNotice)(nil),         // 23: hearth.cluster.v1.AppEndedNotice
-	(*Reregister)(nil),             // 24: hearth.cluster.v1.Reregister
-	(*LeaveAck)(nil),               // 25: hearth.cluster.v1.LeaveAck
-	(*WorkerRestart)(nil),          // 26: hearth.cluster.v1.WorkerRestart
-	(*WorkerStopping)(nil),         // 27: hearth.cluster.v1.WorkerStopping
-	(*RestartAck)(nil),             // 28: hearth.cluster.v1.RestartAck
-	(*DrainAck)(nil),               // 29: hearth.cluster.v1.DrainAck
-	nil,                            // 30: hearth.cluster.v1.Offer.ResourcesEntry
-	nil,                            // 31: hearth.cluster.v1.Offer.LabelsEntry
-	nil,                            // 32: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	nil,                            // 33: hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	(*Heartbeat)(nil),              // 34: hearth.cluster.v1.Heartbeat
-	(*DrainTerms)(nil),             // 35: hearth.cluster.v1.DrainTerms
-	(*ClusterIdentity)(nil),        // 36: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),            // 37: hearth.cluster.v1.ExecutorRef
-	(*ProcessSpec)(nil),            // 38: hearth.cluster.v1.ProcessSpec
-	(*SparkSpec)(nil),              // 39: hearth.cluster.v1.SparkSpec
-	(*Addresses)(nil),              // 40: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                  // 41: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),             // 42: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),               // 43: hearth.cluster.v1.LogChunk
+	(*DriverStreams)(nil),          // 11: hearth.cluster.v1.DriverStreams
+	(*StatsPause)(nil),             // 12: hearth.cluster.v1.StatsPause
+	(*ProcessStats)(nil),           // 13: hearth.cluster.v1.ProcessStats
+	(*Used)(nil),                   // 14: hearth.cluster.v1.Used
+	(*WorkerLeave)(nil),            // 15: hearth.cluster.v1.WorkerLeave
+	(*WorkerWelcome)(nil),          // 16: hearth.cluster.v1.WorkerWelcome
+	(*ReportAck)(nil),              // 17: hearth.cluster.v1.ReportAck
+	(*LaunchRequest)(nil),          // 18: hearth.cluster.v1.LaunchRequest
+	(*LaunchSpec)(nil),             // 19: hearth.cluster.v1.LaunchSpec
+	(*Gang)(nil),                   // 20: hearth.cluster.v1.Gang
+	(*LaunchRequests)(nil),         // 21: hearth.cluster.v1.LaunchRequests
+	(*KillRequest)(nil),            // 22: hearth.cluster.v1.KillRequest
+	(*PurgeRequest)(nil),           // 23: hearth.cluster.v1.PurgeRequest
+	(*AppEndedNotice)(nil),         // 24: hearth.cluster.v1.AppEndedNotice
+	(*Reregister)(nil),             // 25: hearth.cluster.v1.Reregister
+	(*LeaveAck)(nil),               // 26: hearth.cluster.v1.LeaveAck
+	(*WorkerRestart)(nil),          // 27: hearth.cluster.v1.WorkerRestart
+	(*WorkerStopping)(nil),         // 28: hearth.cluster.v1.WorkerStopping
+	(*RestartAck)(nil),             // 29: hearth.cluster.v1.RestartAck
+	(*DrainAck)(nil),               // 30: hearth.cluster.v1.DrainAck
+	nil,                            // 31: hearth.cluster.v1.Offer.ResourcesEntry
+	nil,                            // 32: hearth.cluster.v1.Offer.LabelsEntry
+	nil,                            // 33: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	nil,                            // 34: hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	(*Heartbeat)(nil),              // 35: hearth.cluster.v1.Heartbeat
+	(*DrainTerms)(nil),             // 36: hearth.cluster.v1.DrainTerms
+	(*ClusterIdentity)(nil),        // 37: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),            // 38: hearth.cluster.v1.ExecutorRef
+	(*Stream)(nil),                 // 39: hearth.cluster.v1.Stream
+	(*ProcessSpec)(nil),            // 40: hearth.cluster.v1.ProcessSpec
+	(*SparkSpec)(nil),              // 41: hearth.cluster.v1.SparkSpec
+	(*Addresses)(nil),              // 42: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                  // 43: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),             // 44: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),               // 45: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_worker_proto_depIdxs = []int32{
 	7,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
-	34, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
+	35, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
 	9,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
-	14, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
-	26, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
-	27, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
-	35, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
+	15, // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
+	27, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
+	28, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
+	36, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
 	10, // 7: hearth.cluster.v1.WorkerUp.stats:type_name -> hearth.cluster.v1.WorkerStats
-	15, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
-	34, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
-	16, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
-	17, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
-	21, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
-	23, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
-	24, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
-	25, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
-	28, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
-	29, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
-	20, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
-	22, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
-	11, // 20: hearth.cluster.v1.WorkerDown.stats_pause:type_name -> hearth.cluster.v1.StatsPause
-	36, // 21: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	30, // 22: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
-	31, // 23: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
-	36, // 24: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	16, // 8: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
+	35, // 9: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
+	17, // 10: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
+	18, // 11: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
+	22, // 12: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
+	24, // 13: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
+	25, // 14: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
+	26, // 15: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
+	29, // 16: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
+	30, // 17: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
+	21, // 18: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
+	23, // 19: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
+	12, // 20: hearth.cluster.v1.WorkerDown.stats_pause:type_name -> hearth.cluster.v1.StatsPause
+	37, // 21: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	31, // 22: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
+	32, // 23: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
+	37, // 24: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
 	6,  // 25: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
 	8,  // 26: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
-	37, // 27: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	38, // 27: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
 	8,  // 28: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
-	13, // 29: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
-	12, // 30: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
-	37, // 31: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	13, // 32: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
-	5,  // 33: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
-	5,  // 34: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
-	37, // 35: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	18, // 36: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
-	32, // 37: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	38, // 38: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	19, // 39: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
-	39, // 40: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	5,  // 41: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
-	17, // 42: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
-	5,  // 43: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
-	37, // 44: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	5,  // 45: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
-	33, // 46: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
-	5,  // 47: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
-	5,  // 48: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
-	40, // 49: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	40, // 50: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	3,  // 51: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
-	41, // 52: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
-	42, // 53: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	0,  // 54: hearth.cluster.v1.Worker.CheckDirectory:input_type -> hearth.cluster.v1.CheckDirectoryRequest
-	4,  // 55: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
-	2,  // 56: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
-	43, // 57: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	1,  // 58: hearth.cluster.v1.Worker.CheckDirectory:output_type -> hearth.cluster.v1.CheckDirectoryResponse
-	55, // [55:59] is the sub-list for method output_type
-	51, // [51:55] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	14, // 29: hearth.cluster.v1.WorkerStats.host:type_name -> hearth.cluster.v1.Used
+	13, // 30: hearth.cluster.v1.WorkerStats.processes:type_name -> hearth.cluster.v1.ProcessStats
+	11, // 31: hearth.cluster.v1.WorkerStats.streams:type_name -> hearth.cluster.v1.DriverStreams
+	38, // 32: hearth.cluster.v1.DriverStreams.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	39, // 33: hearth.cluster.v1.DriverStreams.streams:type_name -> hearth.cluster.v1.Stream
+	38, // 34: hearth.cluster.v1.ProcessStats.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	14, // 35: hearth.cluster.v1.ProcessStats.used:type_name -> hearth.cluster.v1.Used
+	5,  // 36: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
+	5,  // 37: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
+	38, // 38: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	19, // 39: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
+	33, // 40: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	40, // 41: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	20, // 42: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
+	41, // 43: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	5,  // 44: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
+	18, // 45: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
+	5,  // 46: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
+	38, // 47: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	5,  // 48: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
+	34, // 49: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	5,  // 50: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
+	5,  // 51: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
+	42, // 52: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	42, // 53: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	3,  // 54: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
+	43, // 55: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
+	44, // 56: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	0,  // 57: hearth.cluster.v1.Worker.CheckDirectory:input_type -> hearth.cluster.v1.CheckDirectoryRequest
+	4,  // 58: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
+	2,  // 59: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
+	45, // 60: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	1,  // 61: hearth.cluster.v1.Worker.CheckDirectory:output_type -> hearth.cluster.v1.CheckDirectoryResponse
+	58, // [58:62] is the sub-list for method output_type
+	54, // [54:58] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_worker_proto_init() }
@@ -2913,7 +2982,7 @@ func file_cluster_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_worker_proto_rawDesc), len(file_cluster_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -4838,7 +4838,8 @@ type CheckNamedJob struct {
 	Key       *JobKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Delivered []uint64               `protobuf:"varint,2,rep,packed,name=delivered,proto3" json:"delivered,omitempty"`
 	// If set, the webhook of the job's schedule is told that its next run cannot start, for this reason.
-	Blocked       string `protobuf:"bytes,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Blocked       string        `protobuf:"bytes,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Streams       *StreamReport `protobuf:"bytes,4,opt,name=streams,proto3" json:"streams,omitempty"` // needs feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4890,6 +4891,66 @@ func (x *CheckNamedJob) GetDelivered() []uint64 {
 func (x *CheckNamedJob) GetBlocked() string {
 	if x != nil {
 		return x.Blocked
+	}
+	return ""
+}
+
+func (x *CheckNamedJob) GetStreams() *StreamReport {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+// Says that a streaming query of a run has stalled, or that all its queries make progress.
+type StreamReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Stalled       string                 `protobuf:"bytes,2,opt,name=stalled,proto3" json:"stalled,omitempty"` // describes the stall; empty if there is none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamReport) Reset() {
+	*x = StreamReport{}
+	mi := &file_replog_v1_command_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamReport) ProtoMessage() {}
+
+func (x *StreamReport) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamReport.ProtoReflect.Descriptor instead.
+func (*StreamReport) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *StreamReport) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *StreamReport) GetStalled() string {
+	if x != nil {
+		return x.Stalled
 	}
 	return ""
 }
@@ -5293,11 +5354,15 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"submission\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12\x12\n" +
 	"\x04only\x18\x04 \x01(\bR\x04only\x120\n" +
-	"\x06period\x18\x05 \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\"s\n" +
+	"\x06period\x18\x05 \x01(\v2\x18.hearth.replog.v1.PeriodR\x06period\"\xad\x01\n" +
 	"\rCheckNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x1c\n" +
 	"\tdelivered\x18\x02 \x03(\x04R\tdelivered\x12\x18\n" +
-	"\ablocked\x18\x03 \x01(\tR\ablockedB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\ablocked\x18\x03 \x01(\tR\ablocked\x128\n" +
+	"\astreams\x18\x04 \x01(\v2\x1e.hearth.replog.v1.StreamReportR\astreams\":\n" +
+	"\fStreamReport\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
+	"\astalled\x18\x02 \x01(\tR\astalledB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_command_proto_rawDescOnce sync.Once
@@ -5311,7 +5376,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),               // 0: hearth.replog.v1.Batch
 	(*Command)(nil),             // 1: hearth.replog.v1.Command
@@ -5373,23 +5438,24 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*Advance)(nil),             // 57: hearth.replog.v1.Advance
 	(*Rerun)(nil),               // 58: hearth.replog.v1.Rerun
 	(*CheckNamedJob)(nil),       // 59: hearth.replog.v1.CheckNamedJob
-	(*ClusterIdentity)(nil),     // 60: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),            // 61: hearth.replog.v1.Settings
-	(*Master)(nil),              // 62: hearth.replog.v1.Master
-	(*Offer)(nil),               // 63: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),     // 64: hearth.replog.v1.WorkerExclusion
-	(*JobSpec)(nil),             // 65: hearth.replog.v1.JobSpec
-	(*StoredSecret)(nil),        // 66: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),           // 67: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),        // 68: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),     // 69: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil),   // 70: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),                // 71: hearth.replog.v1.Hold
-	(*Label)(nil),               // 72: hearth.replog.v1.Label
-	(*QueuedRun)(nil),           // 73: hearth.replog.v1.QueuedRun
-	(*JobKey)(nil),              // 74: hearth.replog.v1.JobKey
-	(*Period)(nil),              // 75: hearth.replog.v1.Period
-	(*Run)(nil),                 // 76: hearth.replog.v1.Run
+	(*StreamReport)(nil),        // 60: hearth.replog.v1.StreamReport
+	(*ClusterIdentity)(nil),     // 61: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),            // 62: hearth.replog.v1.Settings
+	(*Master)(nil),              // 63: hearth.replog.v1.Master
+	(*Offer)(nil),               // 64: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),     // 65: hearth.replog.v1.WorkerExclusion
+	(*JobSpec)(nil),             // 66: hearth.replog.v1.JobSpec
+	(*StoredSecret)(nil),        // 67: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),           // 68: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),        // 69: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),     // 70: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),   // 71: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),                // 72: hearth.replog.v1.Hold
+	(*Label)(nil),               // 73: hearth.replog.v1.Label
+	(*QueuedRun)(nil),           // 74: hearth.replog.v1.QueuedRun
+	(*JobKey)(nil),              // 75: hearth.replog.v1.JobKey
+	(*Period)(nil),              // 76: hearth.replog.v1.Period
+	(*Run)(nil),                 // 77: hearth.replog.v1.Run
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -5435,56 +5501,57 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	58, // 40: hearth.replog.v1.Command.rerun:type_name -> hearth.replog.v1.Rerun
 	59, // 41: hearth.replog.v1.Command.check_named_job:type_name -> hearth.replog.v1.CheckNamedJob
 	21, // 42: hearth.replog.v1.Command.kill_jobs:type_name -> hearth.replog.v1.KillJobs
-	60, // 43: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	61, // 44: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	61, // 43: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	62, // 44: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
 	5,  // 45: hearth.replog.v1.Checkpoint.signatures:type_name -> hearth.replog.v1.CheckpointSignature
-	62, // 46: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	63, // 46: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
 	9,  // 47: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	63, // 48: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	64, // 48: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
 	40, // 49: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	64, // 50: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	65, // 50: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
 	17, // 51: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	65, // 52: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
-	66, // 53: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	67, // 54: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	68, // 55: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	69, // 56: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	66, // 52: hearth.replog.v1.SubmitJob.spec:type_name -> hearth.replog.v1.JobSpec
+	67, // 53: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	68, // 54: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	69, // 55: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	70, // 56: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
 	33, // 57: hearth.replog.v1.SetTargets.activities:type_name -> hearth.replog.v1.Activity
 	35, // 58: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	70, // 59: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	71, // 59: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	37, // 60: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	71, // 61: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	72, // 61: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
 	38, // 62: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
 	17, // 63: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
 	40, // 64: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
 	44, // 65: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
 	47, // 66: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	65, // 67: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
-	72, // 68: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
-	65, // 69: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	66, // 67: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.JobSpec
+	73, // 68: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
+	66, // 69: hearth.replog.v1.SetSchedule.submission:type_name -> hearth.replog.v1.JobSpec
 	57, // 70: hearth.replog.v1.SetSchedule.advance:type_name -> hearth.replog.v1.Advance
 	51, // 71: hearth.replog.v1.SetSchedule.times:type_name -> hearth.replog.v1.Times
 	52, // 72: hearth.replog.v1.Times.covering:type_name -> hearth.replog.v1.Calendar
-	73, // 73: hearth.replog.v1.Times.catch_up:type_name -> hearth.replog.v1.QueuedRun
-	74, // 74: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
+	74, // 73: hearth.replog.v1.Times.catch_up:type_name -> hearth.replog.v1.QueuedRun
+	75, // 74: hearth.replog.v1.ChangeSchedule.key:type_name -> hearth.replog.v1.JobKey
 	57, // 75: hearth.replog.v1.ChangeSchedule.advance:type_name -> hearth.replog.v1.Advance
-	74, // 76: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
-	65, // 77: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
+	75, // 76: hearth.replog.v1.RunSchedule.key:type_name -> hearth.replog.v1.JobKey
+	66, // 77: hearth.replog.v1.RunSchedule.submission:type_name -> hearth.replog.v1.JobSpec
 	57, // 78: hearth.replog.v1.RunSchedule.advance:type_name -> hearth.replog.v1.Advance
 	55, // 79: hearth.replog.v1.RunSchedule.waiting:type_name -> hearth.replog.v1.Waiting
 	56, // 80: hearth.replog.v1.RunSchedule.backfill:type_name -> hearth.replog.v1.BackfillRange
-	75, // 81: hearth.replog.v1.RunSchedule.period:type_name -> hearth.replog.v1.Period
-	75, // 82: hearth.replog.v1.BackfillRange.first:type_name -> hearth.replog.v1.Period
-	75, // 83: hearth.replog.v1.BackfillRange.last:type_name -> hearth.replog.v1.Period
-	76, // 84: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
-	65, // 85: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
-	75, // 86: hearth.replog.v1.Rerun.period:type_name -> hearth.replog.v1.Period
-	74, // 87: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	76, // 81: hearth.replog.v1.RunSchedule.period:type_name -> hearth.replog.v1.Period
+	76, // 82: hearth.replog.v1.BackfillRange.first:type_name -> hearth.replog.v1.Period
+	76, // 83: hearth.replog.v1.BackfillRange.last:type_name -> hearth.replog.v1.Period
+	77, // 84: hearth.replog.v1.Advance.passed:type_name -> hearth.replog.v1.Run
+	66, // 85: hearth.replog.v1.Rerun.submission:type_name -> hearth.replog.v1.JobSpec
+	76, // 86: hearth.replog.v1.Rerun.period:type_name -> hearth.replog.v1.Period
+	75, // 87: hearth.replog.v1.CheckNamedJob.key:type_name -> hearth.replog.v1.JobKey
+	60, // 88: hearth.replog.v1.CheckNamedJob.streams:type_name -> hearth.replog.v1.StreamReport
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -5543,7 +5610,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -5866,8 +5866,11 @@ type NamedJob struct {
 	LongRunningTrouble bool                   `protobuf:"varint,24,opt,name=long_running_trouble,json=longRunningTrouble,proto3" json:"long_running_trouble,omitempty"`
 	ExtraCrashTick     int64                  `protobuf:"varint,25,opt,name=extra_crash_tick,json=extraCrashTick,proto3" json:"extra_crash_tick,omitempty"`
 	DueSpans           []*Span                `protobuf:"bytes,26,rep,name=due_spans,json=dueSpans,proto3" json:"due_spans,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// These need feature level 4.
+	StalledRun     string `protobuf:"bytes,27,opt,name=stalled_run,json=stalledRun,proto3" json:"stalled_run,omitempty"`
+	StalledWebhook string `protobuf:"bytes,28,opt,name=stalled_webhook,json=stalledWebhook,proto3" json:"stalled_webhook,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NamedJob) Reset() {
@@ -6024,6 +6027,20 @@ func (x *NamedJob) GetDueSpans() []*Span {
 		return x.DueSpans
 	}
 	return nil
+}
+
+func (x *NamedJob) GetStalledRun() string {
+	if x != nil {
+		return x.StalledRun
+	}
+	return ""
+}
+
+func (x *NamedJob) GetStalledWebhook() string {
+	if x != nil {
+		return x.StalledWebhook
+	}
+	return ""
 }
 
 type Notice struct {
@@ -7661,7 +7678,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06JobKey\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\xdb\x05\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"\xa5\x06\n" +
 	"\bNamedJob\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.hearth.replog.v1.JobKeyR\x03key\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -7683,7 +7700,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\tdown_tick\x18\x17 \x01(\x03R\bdownTick\x120\n" +
 	"\x14long_running_trouble\x18\x18 \x01(\bR\x12longRunningTrouble\x12(\n" +
 	"\x10extra_crash_tick\x18\x19 \x01(\x03R\x0eextraCrashTick\x123\n" +
-	"\tdue_spans\x18\x1a \x03(\v2\x16.hearth.replog.v1.SpanR\bdueSpans\"J\n" +
+	"\tdue_spans\x18\x1a \x03(\v2\x16.hearth.replog.v1.SpanR\bdueSpans\x12\x1f\n" +
+	"\vstalled_run\x18\x1b \x01(\tR\n" +
+	"stalledRun\x12'\n" +
+	"\x0fstalled_webhook\x18\x1c \x01(\tR\x0estalledWebhook\"J\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\awebhook\x18\x02 \x01(\tR\awebhook\x12\x12\n" +

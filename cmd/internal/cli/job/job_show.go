@@ -109,6 +109,7 @@ func printJob(w io.Writer, v api.JobView, doing string) error {
 	}
 	cmdutil.Paragraph(w, string(v.ID)+"  ", safetext.Line(name)+"  "+v.ShownState())
 	field(w, "progress", doing)
+	printStreams(w, v.Streams)
 	printOutcome(w, v)
 	printOrigin(w, v)
 	if err := processTable(w, v, "ATTEMPT", v.Attempts); err != nil {

@@ -6,6 +6,7 @@ import io.hearthd.spark.driver.Differences;
 import io.hearthd.spark.driver.FailedParts;
 import io.hearthd.spark.driver.Progress;
 import io.hearthd.spark.driver.Redaction;
+import io.hearthd.spark.driver.Streams;
 import io.hearthd.spark.eventlog.EventLog;
 import io.hearthd.spark.eventlog.ProgramKeys;
 import io.hearthd.spark.files.FileClient;
@@ -119,7 +120,12 @@ public final class HearthPlugin implements SparkPlugin {
       }
       if (clusterMode) {
         Collections.addAll(
-            parts, new Progress(), new FailedParts(), new StageListener(), new Differences());
+            parts,
+            new Progress(),
+            new FailedParts(),
+            new Streams(),
+            new StageListener(),
+            new Differences());
       }
       boolean allocates = Agent.has(Agent.ALLOCATION) && usesCluster(context);
       boolean checksDisks = clusterMode || (Agent.has(Agent.DISKS) && usesCluster(context));
