@@ -67,7 +67,7 @@ func (h *Handler) logRange(w http.ResponseWriter, r *http.Request) error {
 		_, _ = w.Write(part.Text)
 		return nil
 	}
-	part.dropUnfinishedColor()
+	part.dropUnfinished()
 	w.Header().Set("Hearth-Log-Next", strconv.FormatInt(part.To, 10))
 	_, _ = safetext.NewWriter(w).Write([]byte(withoutColors(string(part.Text))))
 	return nil

@@ -111,7 +111,7 @@ func (h *Handler) loginError(r *http.Request, err error) string {
 		return "your session has expired, its token has expired or was revoked, or your address has changed: " +
 			"log in again"
 	case h.tokenOf(r) != "":
-		return err.Error()
+		return sentenceOf(err)
 	}
 	return ""
 }
@@ -161,7 +161,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		h.paceDenial(r)
 		text := "enter a token"
 		if err != nil {
-			text = err.Error()
+			text = sentenceOf(err)
 		}
 		body := loginBody{Next: next, Error: text}
 		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: body})

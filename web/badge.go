@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/hearthd/hearth/api"
@@ -31,7 +32,7 @@ func tone(state string) string {
 	switch state {
 	case string(model.WorkerAlive), string(model.JobRunning):
 		return toneHealthy
-	case string(model.JobFinished), string(model.ExecutorExited):
+	case string(model.JobFinished), string(model.ExecutorExited), api.StateReleased:
 		return toneSucceeded
 	case string(model.JobWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
 		string(model.WorkerRestarting), string(model.RunActive), string(model.RunQueued):
@@ -61,8 +62,13 @@ func jobBadge(job api.JobView) badge {
 	b := stateBadge(job.ShownState())
 	// Many jobs that run well would take more executors. Only one that has none is held up.
 	heldUp := job.Wait != nil && attention.Waits(&job)
+	_, stalled := model.StalledStream(job.Streams)
 	switch {
+	case job.Killing && !job.Terminal:
+		b = badge{State: string(model.ExecutorKilling), Tone: tonePending}
 	case job.Terminal, job.Crashing:
+	case stalled:
+		b.Tone, b.Note = toneWarning, "stream stalled"
 	case heldUp && job.Wait.Never:
 		b.Tone, b.Note = toneWarning, "cannot start"
 	case job.Wait != nil && job.Wait.Code == api.WhyBackoff:
@@ -86,6 +92,13 @@ func processBadge(e api.ExecutorView) badge {
 		b.Tone = toneFailed
 	}
 	return b
+}
+
+func streamBadge(s model.Stream) badge {
+	tones := map[model.StreamState]string{
+		model.StreamStalled: toneWarning, model.StreamFailed: toneFailed, model.StreamStarting: tonePending,
+	}
+	return badge{State: string(s.State), Tone: cmp.Or(tones[s.State], toneHealthy)}
 }
 
 // workerBadge warns of an ALIVE worker with a reason, because that says why the worker gets no work.

@@ -57,5 +57,5 @@ func TestJobPage_ExplainsUnknown(t *testing.T) {
 	h := handlerOf(s)
 	const pill = `<span class="pill calm">UNKNOWN</span><small class="calm">may have succeeded or failed`
 	wants(t, get(t, h, endedApp), pill, "does not know whether this job succeeded")
-	wants(t, get(t, h, "/jobs?state=unknown"), pill)
+	inOrder(t, get(t, h, "/jobs?state=unknown"), `<span class="pill calm">UNKNOWN</span>`, `calm">may have succeeded or failed`)
 }

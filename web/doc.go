@@ -6,7 +6,8 @@
 // request rate. Snapshots read immutable state and never block Raft or the FSM.
 //
 // Pages work without JavaScript and load no external resources. With JavaScript they poll, update
-// themselves in place with idiomorph, and draw charts with uPlot. Both are vendored in the static directory.
+// themselves in place with idiomorph, draw charts with uPlot, and read the color codes of logs with anser. All three
+// are vendored in the static directory.
 //
 // Pages show all times in UTC. badge.go chooses the color of each state, and used.go says what a bar means.
 //

@@ -337,6 +337,21 @@ func (s *fakeSource) Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse
 	return out, err
 }
 
+// CountJobs applies the filters that Jobs does.
+func (s *fakeSource) CountJobs(req api.JobsRequest) map[model.Tenant]int {
+	snap, _ := s.Snapshot()
+	counts := map[model.Tenant]int{}
+	for _, job := range slices.Concat(snap.Cluster.Jobs, snap.Ended, s.evicted) {
+		t, listed := model.Tenant{Queue: job.Queue, User: job.User}, !job.Terminal || req.IncludesTerminated()
+		n := counts[t]
+		if listed && cmp.Or(req.State, job.State) == job.State {
+			n++
+		}
+		counts[t] = n
+	}
+	return counts
+}
+
 func (s *fakeSource) withWait(who api.Reader, job api.JobView) api.JobView {
 	job.Wait = s.Explainer(who)(job.ID).Wait()
 	return job

@@ -153,6 +153,7 @@ func (h *Handler) registerPages() {
 	h.mux.Handle("GET /users", h.admit(h.limited(h.actions, h.withSnapshot(h.users))))
 	h.mux.Handle("GET /logs/{job}/{executor}/{stream}", h.admit(h.readingLog(h.logPage)))
 	h.mux.Handle("GET /logs/{job}/{executor}/{stream}/search", h.admit(h.readingLog(h.inTurn(h.searchLog))))
+	h.mux.Handle("GET /logs/{job}/{executor}/{stream}/find", h.admit(h.readingLog(h.inTurn(h.findInLog))))
 	h.mux.Handle("GET /jobs/{id}/slow", h.admit(h.readingLog(h.slowNotes)))
 	h.mux.Handle("GET /jobs/{id}/search", h.admit(h.limitedTaking(h.logs, searchReads, h.inTurn(h.searchJob))))
 }
@@ -246,7 +247,7 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 		writeError(w, r, err)
 		return
 	}
-	body := errorBody{Code: code, Text: err.Error()}
+	body := errorBody{Code: code, Text: sentenceOf(err)}
 	if refused, ok := errors.AsType[refusedError](err); ok {
 		body.Back = refused.back
 		if code < http.StatusInternalServerError { // otherwise the change may have been made

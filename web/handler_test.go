@@ -16,7 +16,7 @@ import (
 
 func TestOverview_Content(t *testing.T) {
 	wants(t, get(t, handlerOf(newFake()), "/"), "The cluster is degraded: 1 of 3 masters is down",
-		"MASTER_STUCK", "its log does not advance", "since 2026-11-30 11:59 UTC, 1 min ago", "silent since a moment",
+		"MASTER_STUCK", "its log does not advance", `title="since 2026-11-30 11:59 UTC">for 1 min`, "silent since a moment",
 		"sorting", "waiting for memory", ">1 min ago<", "2 <span class=\"dim\">of 4</span>")
 }
 

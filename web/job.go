@@ -79,9 +79,10 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 		return jobBody{}, err
 	}
 	b := jobBody{
-		App: job, Why: why, Killable: !job.Terminal && readerOf(r).MayKill(job.Ownership()), UI: job,
+		App: job, Why: why, UI: job,
 		Chart: h.jobChart(job, s), Timeline: timelineOf(job, s), States: shownStates(), Fields: fieldsOf(job),
 	}
+	b.Killable = !job.Terminal && !job.Killing && readerOf(r).MayKill(job.Ownership())
 	b.Searchable = readerOf(r).Sees(job.Ownership())
 	b.Submission = h.shownSubmission(r, job.Ownership(), api.SubmissionRequest{Job: string(job.ID)})
 	if job.Rerunnable && readerOf(r).MayStart(job.Ownership()) {
@@ -97,7 +98,7 @@ func (h *Handler) jobBodyOf(r *http.Request, s *Snapshot, id string) (jobBody, e
 	b.Unrecorded = h.unrecordedOf(readerOf(r), job)
 	if b.Unrecorded.Blamed != nil && b.Tail != nil && job.Driver == nil {
 		b.Tail.Process = *b.Unrecorded.Blamed
-		b.Tail.Whose = fmt.Sprintf("executor %d", b.Tail.Process.ID)
+		b.Tail.Whose = b.Unrecorded.BlamedName
 	}
 	executors := newestFirst(job.Executors)
 	if len(executors) == 1 {

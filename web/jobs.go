@@ -2,7 +2,9 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -13,14 +15,20 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// stateAll is the value of the parameter state that selects both active and terminated jobs.
-const stateAll = "ALL"
+// Values of the parameter state that select several states. Without the parameter, the list has the active jobs, and
+// also the terminated ones if it is filtered.
+const (
+	stateAll    = "ALL"
+	stateActive = "ACTIVE"
+)
 
 // jobsBody is the list of jobs.
 type jobsBody struct {
 	api.JobsResponse
-	Request api.JobsRequest
-	Query   query
+	jobMatches
+	Query query
+	// Name is the text in the filter.
+	Name string
 	// State and Since are the choices in the filter, among States and Periods. An empty State means active jobs.
 	State, Since    string
 	States, Periods []string
@@ -42,14 +50,16 @@ func (h *Handler) jobs(w http.ResponseWriter, r *http.Request, s *Snapshot) erro
 	if sorted {
 		req.Page = api.Page{PageSize: api.MaxPageSize}
 	}
+	matches := h.matchJobs(req)
+	req = matches.Request
 	list, err := h.listJobs(readerOf(r), req)
 	if err != nil {
 		return err
 	}
 
 	b := jobsBody{
-		JobsResponse: list, Request: req, Query: q, State: q.State, Since: q.values.Get("since"),
-		States: texts(api.JobFilterStates()),
+		JobsResponse: list, jobMatches: matches, Query: q, Name: q.values.Get("name"),
+		State: string(req.State), Since: q.values.Get("since"), States: texts(api.JobFilterStates()),
 	}
 	b.Periods = periodsWith(b.Since, "1h", "1d", "7d", "30d")
 	if req.State == "" && req.IncludesTerminated() {
@@ -98,6 +108,21 @@ func (h *Handler) addCrashReasons(who api.Reader, rows []api.JobView) {
 	}
 }
 
+// jobFacts returns what only some jobs have, and what therefore has no column.
+func jobFacts(job api.JobView) (facts []string) {
+	if job.ScheduledTime != "" {
+		facts = append(facts, "due "+dueDate(job.ScheduledTime))
+	}
+	attempt := fmt.Sprintf("attempt %d", job.Attempt)
+	if job.Attempt > 1 && !strings.HasPrefix(jobNote(job), attempt+":") {
+		facts = append(facts, attempt)
+	}
+	if job.Completions > 1 {
+		facts = append(facts, fmt.Sprintf("%s of %s indexes done", number(job.Completed), number(job.Completions)))
+	}
+	return facts
+}
+
 // jobNote returns the text below a job's row.
 func jobNote(job api.JobView) string {
 	switch {
@@ -113,14 +138,23 @@ func jobNote(job api.JobView) string {
 	return job.Reason
 }
 
+// processInID matches the ID of a process or of its log, and captures that of its job.
+var processInID = regexp.MustCompile(`(?i)^((?:app|driver)-\d+-\d+)/`)
+
 // jobsRequestOf returns the filters in q, without a page.
 func jobsRequestOf(q query, now time.Time) (api.JobsRequest, error) {
 	req := api.JobsRequest{User: q.User(), Name: q.values.Get("name"), Queue: q.values.Get("queue")}
-	_, notAnID := model.JobID(req.Name).Number()
-	seeksOneJob := notAnID == nil && q.State == "" // which may have ended
-	if q.State == stateAll || seeksOneJob {
+	if id := processInID.FindStringSubmatch(req.Name); id != nil {
+		req.Name = id[1]
+	}
+	switch q.State {
+	case "":
+		req.All = req.User != "" || req.Name != "" || req.Queue != ""
+	case stateAll:
 		req.All = true
-	} else {
+	case stateActive:
+		return req, req.Validate() // an active job is active in any period
+	default:
 		req.State = model.JobState(q.State)
 	}
 	if since := q.values.Get("since"); since != "" {
@@ -155,15 +189,15 @@ func (b jobsBody) Filtered() bool {
 	return b.Request.User != "" || b.Request.Name != "" || b.Request.Queue != "" || b.Since != ""
 }
 
-// AllURL returns the URL of the same list in every state.
-func (b jobsBody) AllURL() string { return b.Query.with("state", "all") }
+// With returns the URL of the same list with one parameter changed.
+func (b jobsBody) With(name, value string) string { return b.Query.with(name, value) }
 
 func jobOrders(now time.Time) map[string]func(a, b *api.JobView) int {
 	type J = api.JobView
 	return map[string]func(a, b *J) int{
-		"name":      func(a, b *J) int { return cmp.Compare(a.Name, b.Name) },
-		"user":      func(a, b *J) int { return cmp.Compare(a.User, b.User) },
-		"queue":     func(a, b *J) int { return cmp.Compare(a.Queue, b.Queue) },
+		"name":      func(a, b *J) int { return compareNames(a.Name, b.Name) },
+		"user":      func(a, b *J) int { return compareNames(a.User, b.User) },
+		"queue":     func(a, b *J) int { return compareNames(a.Queue, b.Queue) },
 		"state":     func(a, b *J) int { return cmp.Compare(a.State, b.State) },
 		"cores":     func(a, b *J) int { return compareUsed(usedCoresOf(a), usedCoresOf(b)) },
 		"memory":    func(a, b *J) int { return compareUsed(usedMemoryOf(a), usedMemoryOf(b)) },

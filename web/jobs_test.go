@@ -17,13 +17,16 @@ func TestJobsPage_HasTheFiltersOfTheCLI(t *testing.T) {
 	s := newFake()
 	h, firstPage := handlerOf(s), api.Page{PageSize: PageRows}
 	for query, want := range map[string]api.JobsRequest{
-		"":                {Page: firstPage},
-		"state=all":       {All: true, Page: firstPage},
-		"state=crashing":  {State: api.StateCrashing, Page: firstPage},
-		"name=" + someApp: {Name: someApp, All: true, Page: firstPage},
-		"state=waiting":   {State: model.JobWaiting, Page: firstPage},
+		"":                       {Page: firstPage},
+		"state=all":              {All: true, Page: firstPage},
+		"state=crashing":         {State: api.StateCrashing, Page: firstPage},
+		"name=" + someApp:        {Name: someApp, All: true, Page: firstPage},
+		"name=" + someApp + "/0": {Name: someApp, All: true, Page: firstPage},
+		"name=etl":               {Name: "etl", All: true, Page: firstPage},
+		"name=etl&state=active":  {Name: "etl", Page: firstPage},
+		"state=waiting":          {State: model.JobWaiting, Page: firstPage},
 		"user=Ada&name=ETL&queue=batch&state=failed&since=7d&rows=2&page_token=this": {
-			User: "Ada", Name: "ETL", Queue: "batch", State: model.JobFailed, Page: api.Page{PageSize: 2, PageToken: "this"},
+			User: "ada", Name: "ETL", Queue: "batch", State: model.JobFailed, Page: api.Page{PageSize: 2, PageToken: "this"},
 			SinceMs: s.snap.Taken.Add(-7 * 24 * time.Hour).UnixMilli(),
 		},
 	} {
@@ -46,7 +49,7 @@ func TestJobsPage_ActiveByDefault(t *testing.T) {
 	page := get(t, h, "/jobs")
 	wants(t, page, "<strong>sorting", `href="/jobs?state=all">Also show`)
 	lacks(t, page, "<strong>done", "first page", "next →")
-	wants(t, get(t, h, "/jobs?user=eve"), "No active jobs match the filter", `href="/jobs?state=all&amp;user=eve"`)
+	wants(t, get(t, h, "/jobs?user=eve&state=active"), "No active jobs match the filter", `href="/jobs?state=all&amp;user=eve"`)
 }
 
 func TestJobsPage_PagesKeepTheFilter(t *testing.T) {
@@ -60,7 +63,7 @@ func TestJobsPage_SaysWhyJobsWait(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	s.waiting = []api.Why{fakeWhy("app-20261130120000-0002", "waiting for memory", true)}
-	inOrder(t, get(t, handlerOf(s), "/jobs?state=waiting"), `href="/jobs/app-20261130120000-0002"`, "cannot start", "batch",
+	inOrder(t, get(t, handlerOf(s), "/jobs?state=waiting"), `href="/jobs/app-20261130120000-0002"`, "batch", "cannot start",
 		"needs 16 GiB per executor; the largest worker offers 8 GiB")
 }
 
@@ -187,4 +190,34 @@ func TestUnknownAddress_GetsAPage(t *testing.T) {
 		}
 		wants(t, w.Body.String(), "there is no page at", "&lt;such&gt;", `<a href="/">Overview`)
 	}
+}
+
+func TestJobPage_OfAnOldArrayShowsTheFailedIndex(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	job := &s.snap.Ended[0]
+	last := s.executors(job.ID)[0]
+	last.ID = 3
+	job.Evicted, job.Reason = true, "1 of 4 indexes failed; it was index 1 (executor 2): exit code 7 on worker worker-1"
+	job.Executors, job.EndedExecutors = []api.ExecutorView{last}, map[model.Cause]int{model.CauseClean: 3, model.CauseApp: 1}
+	page := get(t, handlerOf(s), endedApp)
+	inOrder(t, page, "exit code 7 on worker-1", "executor 2 (index 1) failed", "End of the log <small>of executor 2 (index 1)<")
+	lacks(t, page, "Evicted:")
+}
+
+func TestJobPage_OffersNoSecondKill(t *testing.T) {
+	t.Parallel()
+	s := fakeWithDrivers()
+	wants(t, pageAs(s, "ada", model.RoleSubmitter, "/jobs/"+nightly), `id="kill"`)
+	s.snap.Drivers[0].Killing = true
+	page := pageAs(s, "ada", model.RoleSubmitter, "/jobs/"+nightly)
+	wants(t, page, `<h1>nightly <span class="pill busy">KILLING`)
+	lacks(t, page, `id="kill"`)
+}
+
+func TestJobsPage_CountsAndSortsLikeADictionary(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Cluster.Jobs[1].Name = "Zebra"
+	inOrder(t, get(t, handlerOf(s), "/jobs?state=all&sort=name"), "3 in all", `<option value="ada">`, "<strong>done", "<strong>sorting", "<strong>Zebra")
 }

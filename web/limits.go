@@ -16,6 +16,10 @@ const (
 	// overviewRows is the number of rows per list on the overview page. A user's waiting and ended jobs get fewer.
 	overviewRows    = 5
 	overviewFewRows = 3
+	// overviewOtherRows is the number of other users' running jobs on that page.
+	overviewOtherRows = 12
+	// maxSuggestions limits the users and the queues that the filter of jobs offers.
+	maxSuggestions = 200
 
 	// maxFailures limits the failed jobs that the overview page counts.
 	maxFailures = 200
@@ -53,6 +57,15 @@ const (
 	logPage     = 64 << 10
 	maxLogRange = 1 << 20
 	logTimeout  = 10 * time.Second
+	// maxLogRows limits a page of short lines. It exceeds hitLead, so that the page has the line that was asked for.
+	maxLogRows = 2500
+	// maxCountedBytes is how much of a log a page reads only to number its lines.
+	maxCountedBytes = 16 << 20
+	// One request of the log viewer searches findWindow bytes. Consecutive windows share findOverlap bytes at most.
+	findWindow  = 8 << 20
+	findOverlap = 4 << 10
+	// maxFindBytes allows for maxQuery characters.
+	maxFindBytes = 4 * maxQuery
 
 	// A search of logs ends after logTimeout. It reads the ends of the logs of at most maxSearchProcesses, from the
 	// latest maxSearchApps of a cluster-mode driver. A master does the work, so the bounds are lower than the CLI's.

@@ -206,6 +206,11 @@ func (q query) matches(state string, texts func() []string) bool {
 	return slices.ContainsFunc(texts(), func(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) })
 }
 
+// compareNames orders names as a dictionary does, in which capitals do not come first.
+func compareNames(a, b string) int {
+	return cmp.Or(cmp.Compare(strings.ToLower(a), strings.ToLower(b)), cmp.Compare(a, b))
+}
+
 func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 	type W = api.WorkerView
 	return page(
@@ -216,7 +221,7 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 		},
 		map[string]func(a, b *W) int{
 			"host": func(a, b *W) int {
-				return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Hostname, b.Hostname))
+				return cmp.Or(compareNames(a.Name, b.Name), compareNames(a.Hostname, b.Hostname))
 			},
 			"state":     func(a, b *W) int { return cmp.Compare(a.State, b.State) },
 			"cores":     func(a, b *W) int { return cmp.Compare(a.CoresAllocated, b.CoresAllocated) },

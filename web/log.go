@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/hearthd/hearth/api"
@@ -92,17 +93,39 @@ func (h *Handler) readingLog(f func(http.ResponseWriter, *http.Request) error) h
 	return h.limited(h.logs, f)
 }
 
+// scanLog passes the chunks of a log to take, until that returns false.
+func (h *Handler) scanLog(r *http.Request, req api.LogRequest, take func(api.LogChunk) bool) error {
+	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
+	defer cancel()
+	err := h.cfg.Source.ReadLog(ctx, readerOf(r), req, func(c api.LogChunk) error {
+		if !take(c) {
+			return errLimitReached
+		}
+		return nil
+	})
+	if errors.Is(err, errLimitReached) {
+		return nil
+	}
+	return err
+}
+
+// logBody is the log viewer. log.js fetches the same page for other parts of the log, and joins their rows.
 type logBody struct {
 	logPart
-	// Text, Marked and After are the output. Marked is the line that a search has found, if any.
-	Text, Marked, After string
+	Name   string // of the job
+	Rows   []logRow
+	Marked int64  // the offset of the row that ?line= has chosen, or -1
+	Find   string // the text in the search box
 
-	Tail    bool   // the page shows the end of the log
+	Tail    bool   // the viewer has asked for the end of the log
+	Growing bool   // the process may write more
 	Missing string // missingLogText if there is no log
-	Older   string // link, "" at the beginning
-	Newer   string // link, "" at the end
-	Raw     string
-	Link    string
+	// Older and Newer are set if the log has output before From and after To.
+	Older, Newer bool
+	// Next is where the following part begins. It repeats a last row that is unfinished, so that log.js never has to
+	// join the halves of a character, a color code or a level.
+	Next int64
+	Link string
 }
 
 // logPage shows the tail of a log, the part that starts at ?offset=, the part that ends at ?before=, or the part
@@ -116,54 +139,108 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// The state comes before the output, so that the last part of a log that has stopped growing is complete.
+	job, err := h.record(readerOf(r), string(req.Ref.Job))
+	b := logBody{
+		Name:    cmp.Or(snap.names()[string(req.Ref.Job)], job.Name, string(req.Ref.Job)),
+		Growing: err == nil && mayWrite(job, req.Ref.Executor), Marked: -1,
+		Link: LogPath(req.Ref.Job, req.Ref.Executor, string(req.Stream)), Find: trim(r.FormValue("q"), maxFindBytes),
+	}
+	if err := h.readPage(r, req, &b); err != nil {
+		return err
+	}
+	b.Rows, b.Next = b.rows(h.lineNumber(r, req, b.From)), b.To
+	if line, marked := offsetParameter(r, "line"); marked && line < b.To {
+		for _, row := range b.Rows {
+			if row.At <= line {
+				b.Marked = row.At
+			}
+		}
+	}
+	if n := len(b.Rows); n > 0 && !b.Newer {
+		if last := b.Rows[n-1]; last.Open && b.To-last.At < logPage/2 {
+			b.Next = last.At
+		}
+	}
+	title := fmt.Sprintf("%s / %s %s", b.Name, processName(req.Ref), req.Stream)
+	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: "jobs", Snap: snap, Body: b})
+	return nil
+}
+
+// mayWrite reports whether a process has not exited. job is a result of Handler.record.
+func mayWrite(job api.JobView, id model.ExecutorID) bool {
+	if e, ok := lastWhere(job.Executors, func(e api.ExecutorView) bool { return e.ID == id }); ok {
+		return !e.Terminal
+	}
+	evicted := slices.ContainsFunc(job.Executors, func(e api.ExecutorView) bool { return e.ID > id })
+	return !job.Terminal && !evicted
+}
+
+// readPage reads the part that the parameters of logPage select into b.
+func (h *Handler) readPage(r *http.Request, req api.LogRequest, b *logBody) error {
 	line, marked := offsetParameter(r, "line")
 	before, backward := offsetParameter(r, "before")
-	forward, tail := r.URL.Query().Get("offset") != "", false
 	switch {
 	case marked:
 		req.Offset, backward = max(0, line-hitLead), false
 	case backward:
 		req.Offset = max(0, before-logPage)
-	case !forward:
-		req.Offset, tail = -logPage, true
+	case r.URL.Query().Get("offset") == "":
+		req.Offset, b.Tail = -logPage, true
 	}
-	link := LogPath(req.Ref.Job, req.Ref.Executor, string(req.Stream))
-	b := logBody{Tail: tail, Link: link, Raw: "/v1" + link}
 	part, err := h.readLog(r, req, logPage)
 	if isMissingLog(err) {
 		part, b.Missing = logPart{Ref: req.Ref, Stream: req.Stream}, missingLogText
 	} else if err != nil {
 		return err
 	}
-	hasMore := !tail && len(part.Text) == logPage
+	b.Newer = !b.Tail && len(part.Text) == logPage
 	switch {
 	case marked:
 		part.startAtLine(line)
 	case backward:
-		hasMore = hasMore || part.To > before
+		b.Newer = b.Newer || part.To > before
 		part.endAt(before)
 		part.startAtLine(part.To - 1)
-	case tail:
-		part.dropUnfinishedColor()
+	case b.Tail:
 		part.startAtLine(part.To - 1)
 	}
-	if hasMore && !backward {
+	if b.Newer && !backward {
 		part.endAtLine(line)
 	}
-	b.logPart, b.Text = part, string(part.Text)
-	if marked && part.From <= line && line < part.To {
-		b.Text, b.Marked, b.After = splitAtLine(part.Text, int(line-part.From))
+	if b.Newer || b.Growing {
+		part.dropUnfinished()
 	}
-	b.Text, b.Marked, b.After = withoutColors(b.Text), withoutColors(b.Marked), withoutColors(b.After)
-	if part.From > 0 && !part.Truncated {
-		b.Older = fmt.Sprintf("%s?before=%d", link, part.From)
-	}
-	if hasMore || part.Gap {
-		b.Newer = fmt.Sprintf("%s?offset=%d", link, part.To)
-	}
-	title := part.Ref.String() + " " + string(part.Stream)
-	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: "jobs", Snap: snap, Body: b})
+	keepEnd := backward || b.Tail
+	cutEnd := part.limitRows(keepEnd) && !keepEnd
+	b.logPart, b.Older, b.Newer = part, part.From > 0 && !part.Truncated, b.Newer || cutEnd || part.Gap
 	return nil
+}
+
+// lineNumber returns the number of the line at an offset. It returns 0 if earlier output is gone, if counting would
+// delay the page, or if log.js continues the numbers that it has, which it says with ?joined.
+func (h *Handler) lineNumber(r *http.Request, req api.LogRequest, offset int64) int64 {
+	if offset == 0 {
+		return 1
+	}
+	if offset > maxCountedBytes || r.URL.Query().Has("joined") {
+		return 0
+	}
+	number, counted := int64(1), int64(0)
+	req.Offset = 0
+	_ = h.scanLog(r, req, func(c api.LogChunk) bool { // the page can do without numbers
+		if c.Offset != counted {
+			return false
+		}
+		data := c.Data[:min(int64(len(c.Data)), offset-counted)]
+		number += int64(bytes.Count(data, []byte("\n")))
+		counted += int64(len(data))
+		return counted < offset
+	})
+	if counted < offset {
+		return 0
+	}
+	return number
 }
 
 // offsetParameter returns a parameter that is an offset in a log, or 0 and false.
@@ -173,13 +250,4 @@ func offsetParameter(r *http.Request, name string) (int64, bool) {
 		return 0, false
 	}
 	return n, true
-}
-
-// splitAtLine returns the line of text that contains the byte at, and what comes before and after that line.
-func splitAtLine(text []byte, at int) (before, line, after string) {
-	start, end := bytes.LastIndexAny(text[:at], "\r\n")+1, len(text)
-	if i := bytes.IndexAny(text[at:], "\r\n"); i >= 0 {
-		end = at + i
-	}
-	return string(text[:start]), string(text[start:end]), string(text[end:])
 }

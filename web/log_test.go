@@ -30,20 +30,49 @@ func TestLogPage_Pagination(t *testing.T) {
 	s.log = b.String() // 440,000 bytes
 	h := handlerOf(s)
 	page := get(t, h, someLog)
-	wants(t, page, "line 39999", "bytes 374\u202f473 to 440\u202f000", `data-follow="/v1`+someLog+`"`, `data-next="440000"`,
-		`href="`+someLog+`?before=374473"`, `href="`+someLog+`?offset=0">start`)
-	if strings.Contains(page, "line 34000\n") || len(page) > logPage+20_000 {
-		t.Errorf("page has %d bytes, want only the tail", len(page))
+	wants(t, page, `data-at="439989">line 39999`, `data-n="40000"`, `name="follow" autocomplete="off" checked`, `data-next="440000"`,
+		`href="`+someLog+`?before=412500">`, `href="`+someLog+`?offset=0">start`)
+	if rows := strings.Count(page, "<span data-at"); rows != maxLogRows || len(page) > 110*maxLogRows+20_000 {
+		t.Errorf("page has %d rows in %d bytes, want only the tail", rows, len(page))
 	}
-	older := get(t, h, someLog+"?before=374473")
-	wants(t, older, "bytes 308\u202f946 to 374\u202f473", `href="`+someLog+`?offset=374473"`, `href="`+someLog+`?before=308946"`)
-	if strings.Contains(older, "data-follow") {
-		t.Error("follow is offered in the middle of a log")
+	older := get(t, h, someLog+"?before=412500")
+	wants(t, older, "line 37499", `data-n="35001"`, `href="`+someLog+`?offset=412500">`, `href="`+someLog+`?before=385000">`)
+	lacks(t, older, `autocomplete="off" checked`, "line 37500")
+	wants(t, get(t, h, someLog+"?offset=0"), "line 00000", `data-n="1"`, "hidden>← older")
+}
+
+// shownLog returns the text in the viewer of a page, as HTML.
+func shownLog(page string) string {
+	rows := regexp.MustCompile(`(?s)<pre [^>]*>(.*)</pre>`).FindStringSubmatch(page)[1]
+	return regexp.MustCompile(`<[^>]*>`).ReplaceAllString(rows, "")
+}
+
+func TestLogPage_NumbersOnlyWhatItCanCountQuickly(t *testing.T) {
+	const size, line = 1 << 30, "a line of 16 B.\n"
+	chunk, read := []byte(strings.Repeat(line, 4096)), 0
+	h := handlerReading(newFake(), func(_ context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
+		for offset := (size + req.Offset) % size; offset < size; offset += int64(len(chunk)) {
+			read += len(chunk)
+			if err := send(api.LogChunk{Offset: offset, Data: chunk}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	lacks(t, get(t, h, someLog), "data-n=")
+	if read > logPage {
+		t.Errorf("read %d bytes for the end of 1 GiB, want only one page", read)
 	}
-	first := get(t, h, someLog+"?offset=0")
-	wants(t, first, "line 00000")
-	if strings.Contains(first, "← older") {
-		t.Error("first page links to an older one")
+	wants(t, get(t, h, someLog+"?offset=1600000"), `data-n="100001"`)
+}
+
+func TestLogPage_RepeatsAnUnfinishedRow(t *testing.T) {
+	s := newFake()
+	s.log = "one\r\n10%\r20%\ncaf\xc3"
+	page := get(t, handlerOf(s), someLog)
+	inOrder(t, page, `data-next="13"`, `data-n="1"`, "10%", `data-n="2"`, "20%", `data-n="2"`, `data-n="3"`)
+	if got := shownLog(page); got != "one\n10%\n20%\ncaf" {
+		t.Errorf("got %q, want no half of a character", got)
 	}
 }
 
@@ -72,6 +101,9 @@ func TestLogPage_Empty(t *testing.T) {
 	s := newFake()
 	s.log = ""
 	wants(t, get(t, handlerOf(s), someLog), "No output yet", `data-next="0"`)
+	ended := get(t, handlerOf(s), "/logs/"+someApp+"/0/stdout")
+	wants(t, ended, "No output.")
+	lacks(t, ended, "data-growing", `autocomplete="off" checked`)
 }
 
 func TestLogs_FollowWaitsForExecutor(t *testing.T) {
@@ -189,9 +221,9 @@ func TestLogs_StreamWaitsForASlowReader(t *testing.T) {
 }
 
 func TestLogPage_PagesHaveWholeLinesAndJoinToTheLog(t *testing.T) {
-	text := regexp.MustCompile(`(?s)<pre tabindex="0" data-log>\n(.*)</pre>`)
 	for name, log := range map[string]string{
 		"short lines": strings.Repeat("a line of 19 bytes\n", 10_000),
+		"characters":  strings.Repeat("€", logPage),
 		"long lines":  "first\n" + strings.Repeat("x", 3*logPage) + "\n\nlast\n",
 	} {
 		s := newFake()
@@ -201,7 +233,7 @@ func TestLogPage_PagesHaveWholeLinesAndJoinToTheLog(t *testing.T) {
 			link, joined := regexp.MustCompile(`href="([^"]*)">`+label), ""
 			for next := []string{"", target}; next != nil; {
 				page := get(t, h, next[1])
-				shown := text.FindStringSubmatch(page)[1]
+				shown := shownLog(page)
 				if name == "short lines" && len(shown)%19 != 0 {
 					t.Errorf("%s divides a line", next[1])
 				}
@@ -221,7 +253,13 @@ func TestLogPages_DropColorCodes(t *testing.T) {
 	s := newFake()
 	s.log = "\x1b[1;31mERROR\x1b[0m\x1b[K: \x1b[2J\n\x1b[3"
 	h := handlerOf(s)
-	wants(t, get(t, h, someLog), `ERROR: \x1b[2J`+"\n</pre>")
+	page := get(t, h, someLog)
+	wants(t, page, `class="error" data-colored="&#34;\u001b[1;31mERROR\u001b[0m: \\x1b[2J\n&#34;"`)
+	if got := shownLog(page); got != `ERROR: \x1b[2J`+"\n" {
+		t.Errorf("got %q, want no colors, and the other codes escaped", got)
+	}
+	wants(t, get(t, h, someLog+"/search?q=error:"), "<mark>ERROR:</mark>")
+	wants(t, get(t, h, someLog+"/search?q=31m"), ">No match<")
 	lacks(t, get(t, h, someLog+"/search?q=error"), "31m", "[0m")
 	w := request(h, http.MethodGet, "/v1"+someLog+"?limit=99", header("Hearth-Log-Escape", "1"))
 	if got, next := w.Body.String(), w.Header().Get("Hearth-Log-Next"); got != `ERROR: \x1b[2J`+"\n" || next != fmt.Sprint(len(s.log)-3) {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -61,7 +60,7 @@ func (l *searchedLog) add(hit logsearch.Hit, maxHits int) {
 	if len(l.Hits) < maxHits {
 		before, after := hit.Excerpt().Context()
 		l.Hits = append(l.Hits, logHit{
-			Offset: hit.Offset, Match: string(hit.Match),
+			Offset: hit.Offset, Match: withoutColors(string(hit.Match)),
 			Before: withoutColors(strings.ToValidUTF8(before, "")),
 			After:  withoutColors(strings.ToValidUTF8(after, "")),
 		})
@@ -95,7 +94,7 @@ func (b searchBody) Summary() searchSummary {
 		count(&sum.Late, log.Late)
 		count(&sum.Unreadable, log.Err != nil)
 		if log.Err != nil && sum.FirstError == "" {
-			sum.FirstError = log.Err.Error()
+			sum.FirstError = sentenceOf(log.Err)
 		}
 	}
 	return sum
@@ -115,6 +114,9 @@ func (h *Handler) searchLog(w http.ResponseWriter, r *http.Request) error {
 	}
 	b := searchBody{Job: req.Ref.Job, Logs: []searchedLog{{Ref: req.Ref, Stream: req.Stream}}}
 	b.Only = &b.Logs[0]
+	if job, err := h.cfg.Source.App(readerOf(r), string(req.Ref.Job)); err == nil {
+		b.Name = job.Name
+	}
 	h.search(r, &b)
 	if b.Only.Err != nil {
 		return b.Only.Err
@@ -205,11 +207,10 @@ func (h *Handler) search(r *http.Request, b *searchBody) {
 	for i := range b.Logs {
 		readers.Go(func() error {
 			log := &b.Logs[i]
-			m := logsearch.Matcher{Pattern: logsearch.Text(b.Text)}
+			m := logsearch.Matcher{Pattern: acrossColors{logsearch.Text(b.Text)}}
 			m.Found = func(hit logsearch.Hit) { log.add(hit, hits) }
 			h.searchEnd(ctx, readerOf(r), log, &m, b.ShareBytes)
-			cost := time.Duration(log.bytesRead)*searchByteCost + time.Duration(m.Lines)*searchLineCost
-			turn.Charge(limit.ConnectionCost + cost)
+			turn.Charge(limit.ConnectionCost + searchCost(log.bytesRead, m.Lines))
 			return nil
 		})
 	}

@@ -37,9 +37,9 @@ func TestLogSearch_HitLeadsToItsLine(t *testing.T) {
 	wants(t, get(t, h, someLog), `action="`+someLog+`/search"`)
 	hit := fmt.Sprint(someLog, "?line=", len(filler)+5)
 	page := get(t, h, someLog+"/search?q=valueerror")
-	wants(t, page, "1 matching line<", `href="`+hit+`#line">a &lt;b&gt;<mark>ValueError</mark>&lt;/b&gt;</a>`)
+	wants(t, page, "1 matching line<", `href="`+hit+`&amp;q=valueerror#line">a &lt;b&gt;<mark>ValueError</mark>&lt;/b&gt;</a>`)
 	lacks(t, page, "not searched", "http-equiv")
-	wants(t, get(t, h, hit), "nothing\n"+`<mark id="line">a &lt;b&gt;ValueError&lt;/b&gt;</mark>`+"\nnothing")
+	inOrder(t, get(t, h, hit), "nothing\n", `id="line">a &lt;b&gt;ValueError&lt;/b&gt;`+"\n", `data-n="20001"`, "nothing")
 	wants(t, get(t, h, someLog+"/search?q=absent"), ">No match<")
 	wants(t, get(t, h, someLog+"/search?q=nothing"), "40\u202f000 matching lines", "Not shown: 39\u202f500 later lines")
 }
@@ -57,7 +57,7 @@ func TestLogSearch_CoversAllProcessesOfAJob(t *testing.T) {
 	// The latest attempt comes first, then failed, running and other processes.
 	var hits []string
 	for _, process := range []string{nightly + "/2", someApp + "/0", someApp + "/1", nightly + "/1"} {
-		hits = append(hits, "/logs/"+process+"/stdout?line=14#line", "/logs/"+process+"/stderr?line=14#line")
+		hits = append(hits, "/logs/"+process+"/stdout?line=14&amp;q=TWO#line", "/logs/"+process+"/stderr?line=14&amp;q=TWO#line")
 	}
 	inOrder(t, page, hits...)
 }

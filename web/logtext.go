@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"regexp"
+	"unicode/utf8"
 
+	"github.com/hearthd/hearth/api/logsearch"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -26,12 +28,49 @@ var (
 // withoutColors removes color codes. Other control characters stay, and are shown escaped.
 func withoutColors(text string) string { return colorCode.ReplaceAllLiteralString(text, "") }
 
-// dropUnfinishedColor leaves a color code that the end of p divides to the next read.
-func (p *logPart) dropUnfinishedColor() {
-	if at := unfinishedColor.FindIndex(p.Text); at != nil {
-		p.endAt(p.From + int64(at[0]))
+// acrossColors makes a pattern match a line as the page shows it, which is without color codes.
+type acrossColors struct{ logsearch.Pattern }
+
+// FindAllIndex returns indexes in line, so a match may include codes.
+func (p acrossColors) FindAllIndex(line []byte, n int) [][]int {
+	if bytes.IndexByte(line, '\x1b') < 0 {
+		return p.Pattern.FindAllIndex(line, n)
 	}
+	codes := colorCode.FindAllIndex(line, -1)
+	plain, end := make([]byte, 0, len(line)), 0
+	for _, code := range codes {
+		plain, end = append(plain, line[end:code[0]]...), code[1]
+	}
+	inLine := func(i int) int {
+		for _, code := range codes {
+			if code[0] > i {
+				break
+			}
+			i += code[1] - code[0]
+		}
+		return i
+	}
+	matches := p.Pattern.FindAllIndex(append(plain, line[end:]...), n)
+	for _, match := range matches {
+		match[0], match[1] = inLine(match[0]), inLine(match[1]-1)+1
+	}
+	return matches
 }
+
+// dropUnfinished leaves a color code or a character that the end of p divides to the next read.
+func (p *logPart) dropUnfinished() {
+	end := max(0, len(p.Text)-utf8.UTFMax)
+	for utf8.FullRune(p.Text[end:]) {
+		end++
+	}
+	if at := unfinishedColor.FindIndex(p.Text); at != nil {
+		end = at[0]
+	}
+	p.endAt(p.From + int64(end))
+}
+
+// skip drops the first n bytes.
+func (p *logPart) skip(n int) { p.From, p.Text, p.Truncated = p.From+int64(n), p.Text[n:], false }
 
 // endAt drops the text from an offset on.
 func (p *logPart) endAt(offset int64) {
@@ -41,12 +80,20 @@ func (p *logPart) endAt(offset int64) {
 	}
 }
 
-// startAtLine drops the first line, which may lack its beginning, unless the byte at the offset keep is in that line.
+// startAtLine drops the first line, which may lack its beginning. If the byte at the offset keep is in that line, it
+// drops only the rest of a divided character.
 func (p *logPart) startAtLine(keep int64) {
-	n := int64(bytes.IndexByte(p.Text, '\n') + 1)
-	if p.From > 0 && !p.Truncated && p.From+n <= keep {
-		p.From, p.Text = p.From+n, p.Text[n:]
+	if p.From == 0 || p.Truncated {
+		return
 	}
+	n := bytes.IndexByte(p.Text, '\n') + 1
+	if n == 0 || p.From+int64(n) > keep {
+		n = 0
+		for n < min(len(p.Text)-1, utf8.UTFMax-1) && !utf8.RuneStart(p.Text[n]) {
+			n++
+		}
+	}
+	p.skip(n)
 }
 
 // endAtLine drops a last line that lacks its end, unless the byte at the offset keep is in that line.

@@ -68,7 +68,9 @@ type collector struct {
 
 // RegisterCluster exports the gauges of a master.
 func RegisterCluster(reg *prometheus.Registry, cache *SnapshotCache, node func() Node, log hclog.Logger) {
-	gauges := slices.Concat(nodeGauges(), clusterGauges(), sharingGauges(), usedGauges(), namedJobGauges())
+	gauges := slices.Concat(
+		nodeGauges(), clusterGauges(), sharingGauges(), usedGauges(), namedJobGauges(), streamGauges(),
+	)
 	reg.MustRegister(&collector{log: log, cache: cache, node: node, gauges: gauges})
 }
 

@@ -18,6 +18,7 @@ func measuredFake() *fakeSource {
 	s := newFake()
 	s.snap.Cluster.Workers[0].Used = measured(1.5, 100)
 	s.snap.NamedJobs = []*model.NamedJob{failingNightly("ada")}
+	s.snap.Streams = map[model.JobID][]model.Stream{someApp: {{Name: "clicks", ProgressAt: "2026-11-30T11:48:00.000Z", BacklogUnit: "files"}}}
 	return s
 }
 

@@ -11,20 +11,22 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// overviewBody is the first page: the cluster's health, the viewer's own work, and then the cluster.
+// overviewBody is the first page: the cluster's health and totals, what needs attention, and what runs.
 type overviewBody struct {
-	Totals   Totals
-	Own      *ownWork      // nil for an operator or viewer who has none
-	Cluster  *clusterParts // nil for a submitter
-	Failures failures
+	Totals Totals
+	// Attention has the viewer's own trouble first. It leaves out what the line about health shows.
+	Attention []attention.Item
+	Own       *ownWork      // nil for an operator or viewer who has no active job
+	Cluster   *clusterParts // nil for a submitter
+	Failures  failures
 }
 
 // clusterParts is what those who watch over the cluster see.
 type clusterParts struct {
 	Alarms    []attention.Item // they unfold from the line about health
-	Attention []attention.Item // without what that line or the viewer's own jobs already show
+	Attention []attention.Item // without those of ownWork
 	Usage     clusterChart
-	Jobs      []api.JobView // of other users, newest first
+	Jobs      []api.JobView // of other users: the newest running ones, and then the newest waiting ones
 	MoreJobs  bool          // some of theirs have no row
 }
 
@@ -37,8 +39,8 @@ type ownWork struct {
 	// KeepaliveHint is empty if ConnectURL needs no link to KeepaliveGuide.
 	KeepaliveHint, KeepaliveGuide string
 
-	Trouble []attention.Item // jobs that keep crashing, and schedules that are failing
-	Jobs    []api.JobView    // the newest waiting ones, the newest running ones, and the last terminated ones
+	Trouble []attention.Item // jobs that keep crashing, stalled streams, and schedules that are failing
+	Jobs    []api.JobView    // the newest waiting ones, the newest running ones, and a submitter's last ones
 	// Active counts the active jobs without the notebook, and MoreJobs is set if the page lacks some of them.
 	Active   int
 	MoreJobs bool
@@ -63,6 +65,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		if err != nil {
 			return err
 		}
+		body.Attention = body.Own.Trouble
 	}
 	body.Failures, err = h.recentFailures(who, s)
 	if err != nil && !errors.Is(err, model.ErrUnavailable) { // the banner explains a master without a cluster
@@ -75,6 +78,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 		}
 		body.Cluster = h.clusterParts(r, s, body.Own)
 		f.Charts, f.Alarms = true, body.Cluster.Alarms
+		body.Attention = slices.Concat(body.Attention, body.Cluster.Attention)
 	}
 	f.Body = body
 	h.render(w, r, http.StatusOK, "overview", f)
@@ -95,16 +99,20 @@ func (h *Handler) clusterParts(r *http.Request, s *Snapshot, own *ownWork) *clus
 			parts.Attention = append(parts.Attention, item)
 		}
 	}
-	for i := len(s.Cluster.Jobs) - 1; i >= 0 && !parts.MoreJobs; i-- {
+	var waiting []api.JobView
+	for i := len(s.Cluster.Jobs) - 1; i >= 0; i-- {
 		job := &s.Cluster.Jobs[i]
-		switch {
+		switch waits := attention.Waits(job); {
 		case own != nil && job.User == own.User:
-		case len(parts.Jobs) < overviewRows:
+		case waits && len(waiting) < overviewRows:
+			waiting = append(waiting, activeRow(who, s, job, details))
+		case !waits && len(parts.Jobs) < overviewOtherRows:
 			parts.Jobs = append(parts.Jobs, activeRow(who, s, job, details))
 		default:
 			parts.MoreJobs = true
 		}
 	}
+	parts.Jobs = append(parts.Jobs, waiting...)
 	return parts
 }
 
@@ -150,6 +158,9 @@ func (h *Handler) ownWork(who api.Reader, s *Snapshot) (*ownWork, error) {
 			continue
 		}
 		own.Active++
+		if len(job.Streams) > 0 && len(own.Trouble) < overviewRows {
+			own.Trouble = append(own.Trouble, attention.StalledStreams([]api.JobView{*job})...)
+		}
 		waits := attention.Waits(job)
 		switch {
 		case job.Crashing && len(own.Trouble) < overviewRows:
@@ -164,15 +175,19 @@ func (h *Handler) ownWork(who api.Reader, s *Snapshot) (*ownWork, error) {
 	}
 	schedules := withBlocked(troubledSchedules(s, &who), h.cfg.Source.AllSchedules(who, who.Principal))
 	own.Trouble = append(own.Trouble, attention.FailingSchedules(schedules)...)
+	own.Jobs = slices.Concat(waiting, running)
+	if who.Role != model.RoleSubmitter { // the others need the room for the cluster's jobs
+		return own, nil
+	}
 	ended, err := h.ended.of(h.cfg.Source, who, s, withNotebook)
 	if err != nil && !errors.Is(err, model.ErrUnavailable) { // the banner explains a master without a cluster
 		return nil, err
 	}
-	own.Jobs = slices.Concat(waiting, running, ended)
+	own.Jobs = append(own.Jobs, ended...)
 	return own, nil
 }
 
-// Empty reports whether the user has no work, past or present.
+// Empty reports whether the page has nothing to show of the user's work.
 func (o *ownWork) Empty() bool {
 	return len(o.Jobs) == 0 && len(o.Trouble) == 0 && len(o.Notebooks) == 0
 }
@@ -298,7 +313,7 @@ func attentionLink(item attention.Item) string {
 			return "/workers"
 		}
 		return "/workers/" + subject
-	case attention.JobCrashing, attention.JobUnhealthy:
+	case attention.JobCrashing, attention.JobUnhealthy, attention.StreamStalled:
 		if item.Omitted > 0 {
 			return "/jobs"
 		}

@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -53,14 +54,14 @@ func TestOverview_UserSeesOwnWorkFirst(t *testing.T) {
 	s.waiting = []api.Why{fakeWhy("app-20261130120000-0002", "waiting for memory", true)}
 	s.snap.Ended[0].Reason = "no such table"
 	page := pageAs(s, "ada", model.RoleSubmitter, "/")
-	inOrder(t, page, "The cluster is healthy.", "Your notebook", ">connect</a>", "/proxy/", "sc://m1:15002",
+	inOrder(t, page, "The cluster is healthy.", "of 16 allocated", "Your notebook", ">connect</a>", "/proxy/", "sc://m1:15002",
 		"Your jobs", "waiting for memory", "cannot start", "the largest worker offers", "sorting", `pill bad">FAILED`, "no such table",
-		"limited your jobs to 40\u00a0cores", "The cluster<", "of 16 allocated")
-	lacks(t, page, "bob&#39;s job", "10.0.0.1", `data-live="attention"`, "Needs attention", "<strong>connect")
-	if got := strings.Count(page, "<section"); got != 4 {
+		"limited your jobs to 40\u00a0cores")
+	lacks(t, page, "bob&#39;s job", "10.0.0.1", "Needs attention", "<strong>connect")
+	if got := strings.Count(page, "<section") - len(regexp.MustCompile(`<section[^>]*></section>`).FindAllString(page, -1)); got != 4 {
 		t.Errorf("got %d blocks, want the notebook, the jobs, the failures and the cluster", got)
 	}
-	inOrder(t, pageAs(s, "ada", model.RoleOperator, "/"), "The cluster is healthy.", "Your notebook", "Your jobs", "Needs attention", "bob&#39;s job")
+	inOrder(t, pageAs(s, "ada", model.RoleOperator, "/"), "The cluster is healthy.", "Needs attention", "Your notebook", "Your jobs", "bob&#39;s job")
 }
 
 func TestOverview_KeepaliveHintNeedsSeveralMasters(t *testing.T) {
@@ -143,8 +144,8 @@ func TestOverview_CrashingJobFollowsReadAccess(t *testing.T) {
 	s := healthy()
 	s.snap.Cluster.Jobs[0].Crashing = true
 	const crash, reason = "it keeps crashing: 2 failures", ">exit 3<"
-	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "Your jobs", crash, reason)
-	inOrder(t, pageAs(s, "olga", model.RoleOperator, "/"), "Needs attention", "(user ada)", crash, reason, "allocated")
+	inOrder(t, pageAs(s, "ada", model.RoleSubmitter, "/"), "Needs attention", crash, reason, "Your jobs")
+	inOrder(t, pageAs(s, "olga", model.RoleOperator, "/"), "allocated", "Needs attention", "(user ada)", crash, reason)
 	viewer := pageAs(s, "vera", model.RoleViewer, "/")
 	wants(t, viewer, crash, api.Hidden)
 	lacks(t, viewer, reason)
@@ -164,7 +165,7 @@ func TestOverview_IsBounded(t *testing.T) {
 		if len(page) > 64<<10 {
 			t.Errorf("%s: the page has %d bytes, want at most 64 KiB", role, len(page))
 		}
-		wants(t, page, `href="/jobs?user=ada">all 10`+"\u202f000 active")
+		wants(t, page, `href="/jobs?user=ada&amp;state=active">all 10`+"\u202f000 active")
 		lacks(t, pageAs(newFake(), "ada", role, "/"), " active →")
 	}
 }

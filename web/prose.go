@@ -1,6 +1,7 @@
 package web
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -17,12 +18,25 @@ type phrase struct {
 	Path string // a page of this web UI that Text links to, or empty
 }
 
+// sentenceOf returns an error without the class and the code that the API and the CLI give it for programs.
+func sentenceOf(err error) string {
+	text := err.Error()
+	if rejected, ok := errors.AsType[*model.RejectedError](err); ok {
+		text = strings.Replace(text, " ("+string(rejected.Reason)+")", "", 1)
+	}
+	for _, class := range []error{model.ErrUnauthenticated, model.ErrRejected, model.ErrConflict} {
+		text = strings.TrimPrefix(text, class.Error()+": ")
+	}
+	return text
+}
+
 var backticked = regexp.MustCompile("`[^`]+`")
 
 // phrasesOf splits text at its backticks. A command whose output a page also shows links to that page.
 // It keeps its words, because it may be part of a job's own error.
 func phrasesOf(text string) []phrase {
 	var out []phrase
+	text = strings.ReplaceAll(text, "on worker worker", "on worker") // as in worker-1
 	end := 0
 	for _, at := range backticked.FindAllStringIndex(text, -1) {
 		code := text[at[0]+1 : at[1]-1]

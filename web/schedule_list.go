@@ -130,8 +130,8 @@ func schedulePage(list []listedPipeline, q query) table[listedPipeline] {
 			return words
 		},
 		map[string]func(a, b *P) int{
-			"name":  func(a, b *P) int { return cmp.Compare(a.Name, b.Name) },
-			"user":  func(a, b *P) int { return cmp.Compare(a.User, b.User) },
+			"name":  func(a, b *P) int { return compareNames(a.Name, b.Name) },
+			"user":  func(a, b *P) int { return compareNames(a.User, b.User) },
 			"state": func(a, b *P) int { return cmp.Compare(a.Result.State, b.Result.State) },
 			"next":  func(a, b *P) int { return cmp.Compare(dueUnix(a.NextAt()), dueUnix(b.NextAt())) },
 		},

@@ -63,7 +63,7 @@ func (h *Handler) signInStep(step handlerFunc) http.Handler {
 		switch {
 		case err == nil:
 		case wantsPage(r) && statusOf(err) != http.StatusTooManyRequests:
-			h.renderSignIn(w, r, statusOf(err), signInBody{Error: err.Error()})
+			h.renderSignIn(w, r, statusOf(err), signInBody{Error: sentenceOf(err)})
 		default:
 			writeError(w, r, err)
 		}
@@ -158,7 +158,7 @@ func (h *Handler) confirmSignIn(w http.ResponseWriter, r *http.Request) error {
 	result, err := h.cfg.SignOn.Confirm(r.Context(), approval, code, describeClient(r))
 	switch {
 	case result.Retry != nil:
-		h.renderSignIn(w, r, statusOf(err), signInBody{Prompt: result.Retry, Error: err.Error()})
+		h.renderSignIn(w, r, statusOf(err), signInBody{Prompt: result.Retry, Error: sentenceOf(err)})
 	case err != nil:
 		return err
 	case result.BrowserToken == "":

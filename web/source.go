@@ -35,6 +35,9 @@ type Source interface {
 	Explainer(who api.Reader) func(model.JobID) api.Why
 	// Jobs lists one page of jobs, like the RPC.
 	Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error)
+	// CountJobs counts the jobs that pass the filters of req, apart from its user and its queue. The result has an
+	// entry, which may be 0, for each user and queue of a job on record.
+	CountJobs(req api.JobsRequest) map[model.Tenant]int
 	// AllSchedules returns the whole list, which the web UI searches and sorts. user may be empty.
 	AllSchedules(who api.Reader, user string) []api.ScheduleView
 	// UsageReport sums what past and current processes were allocated and what they used.
@@ -108,6 +111,8 @@ type Snapshot struct {
 	Causes    map[model.Cause]int
 	// ExecutorResources holds the custom resources per executor of the applications that need any.
 	ExecutorResources map[model.JobID]map[string]int
+	// Streams holds all streaming queries by driver. The jobs have only one that has stalled.
+	Streams map[model.JobID][]model.Stream
 	// Queues holds the shares and the demand. Removable says by host name whether its workers can stop.
 	Queues    api.QueuesView
 	Removable map[string]bool

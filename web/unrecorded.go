@@ -13,11 +13,14 @@ import (
 type unrecorded struct {
 	// Blamed is the executor that the job's reason names, if it is one of them.
 	Blamed *api.ExecutorView
-	Others []api.ExecutorView // newest first
-	More   int                // counts those beyond maxUnrecorded
+	// BlamedName is such as "executor 5 (index 1)".
+	BlamedName string
+	Others     []api.ExecutorView // newest first
+	More       int                // counts those beyond maxUnrecorded
 }
 
-var namedExecutor = regexp.MustCompile(`\bexecutor (\d{1,9})\b`)
+// namedExecutor matches the first executor in a reason. That of an array or a gang has the index or the rank before it.
+var namedExecutor = regexp.MustCompile(`(?:\b((?:index|rank) \d+) \()?\bexecutor (\d{1,9})\b`)
 
 // unrecordedOf returns the zero value unless who may read the job's logs.
 func (h *Handler) unrecordedOf(who api.Reader, job api.JobView) (out unrecorded) {
@@ -28,7 +31,11 @@ func (h *Handler) unrecordedOf(who api.Reader, job api.JobView) (out unrecorded)
 	blamed := model.ExecutorRef{Executor: -1}
 	parts, _ := h.partsOf(who, job)
 	if match := namedExecutor.FindStringSubmatch(job.Reason); match != nil {
-		id, _ := strconv.Atoi(match[1]) // it has at most nine digits
+		id, _ := strconv.Atoi(match[2]) // it has at most nine digits
+		out.BlamedName = "executor " + match[2]
+		if match[1] != "" {
+			out.BlamedName += " (" + match[1] + ")"
+		}
 		blamed = model.ExecutorRef{Job: job.ID, Executor: model.ExecutorID(id)}
 		if n := len(job.Apps); n > 0 {
 			blamed.Job = job.Apps[n-1]

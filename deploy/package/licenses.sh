@@ -6,6 +6,8 @@ export LC_ALL=C
 shopt -s nullglob nocaseglob
 
 echo "Hearth includes the following software, unmodified. 'go mod download MODULE@VERSION' fetches a module's source."
+printf '\n==== anser\n\n'
+cat web/static/anser.LICENSE.txt
 printf '\n==== idiomorph\n\n'
 cat web/static/idiomorph.LICENSE.txt
 printf '\n==== uPlot\n\n'

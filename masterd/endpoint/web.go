@@ -55,8 +55,8 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		Cluster: cluster, Ended: ended, Taken: s.Wall(),
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
 		ExecutorResources: make(map[model.JobID]map[string]int), SparkDefaults: v.Settings().SparkDefaults,
-		KillGraceMs: v.Settings().KillGraceMs,
-		Queues:      s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
+		KillGraceMs: v.Settings().KillGraceMs, Streams: s.Views.Stats.Sums().Streams(),
+		Queues: s.Views.queues(v), Removable: explain.Removable(v.At(s.Views.Node.ClusterTick()), v.Workers),
 	}
 	snap.NamedJobs, snap.DroppedEvents = slices.Collect(v.NamedJobs), v.DroppedEvents()
 	add := func(a *model.Job) bool {
@@ -192,6 +192,11 @@ func (s *WebSource) JobToKill(who api.Reader, id string) (model.JobID, error) {
 // Jobs lists one page of jobs.
 func (s *WebSource) Jobs(who api.Reader, req api.JobsRequest) (api.JobsResponse, error) {
 	return s.Views.jobs(s.View(), who, req)
+}
+
+// CountJobs implements web.Source.
+func (s *WebSource) CountJobs(req api.JobsRequest) map[model.Tenant]int {
+	return s.Views.countJobs(s.View(), req)
 }
 
 // Schedules lists one page of schedules.

@@ -74,6 +74,7 @@ func webEntries() []entry {
 		{name: "GET /secrets", kind: reads, request: plain},
 		{name: "GET /users", kind: forbidden, request: plain},
 		{name: "GET /logs/{job}/{executor}/{stream}/search", kind: findsNothing, request: app},
+		{name: "GET /logs/{job}/{executor}/{stream}/find", kind: findsNothing, request: app},
 		{name: "GET /schedules", kind: lists, request: allRows},
 		{name: "GET /schedules/{user}/{name}", kind: reads, request: schedule},
 		{name: "GET /pipelines/{user}/{name}", kind: reads, request: schedule},

@@ -89,8 +89,8 @@
   function plainLayers({ allocated, peak, used }) {
     return [
       { values: allocated, stroke: color("busy"), fill: color("busy") + "1f", width: 2 },
-      { values: peak, stroke: color("ember"), fill: color("ember") + "24", dash: [1, 2] },
-      { values: used, stroke: color("ember"), fill: color("ember") + "4d", width: 2 },
+      { values: peak, stroke: color("used"), fill: color("used") + "24", dash: [1, 2] },
+      { values: used, stroke: color("used"), fill: color("used") + "4d", width: 2 },
     ];
   }
 

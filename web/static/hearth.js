@@ -137,35 +137,6 @@
 
   function atEnd(pre) { return pre.scrollTop + pre.clientHeight >= pre.scrollHeight - 20; }
 
-  // Append new output to a log's page. Old output goes only while nobody reads it, unless the page grows far too large.
-  function followLog(box) {
-    const keep = 512 * 1024, pre = document.querySelector("[data-log]"), problem = document.querySelector("[data-problem]");
-    let next = Number(box.dataset.next);
-    scrollToEnd(pre);
-    repeat(1000, async () => {
-      if (!box.checked || pre.textContent.length > 8 * keep && (hasSelection(pre) || !atEnd(pre))) return 1000;
-      try {
-        const response = await getLog(box.dataset.follow, next, keep / 2);
-        const text = await response.text(), after = Number(response.headers.get("Hearth-Log-Next"));
-        if (response.ok && after > next) {
-          const following = atEnd(pre) && !hasSelection(pre);
-          pre.append(text);
-          next = after;
-          setText(document.querySelector("[data-range]"), "up to byte " + next.toLocaleString("en"));
-          document.querySelector("[data-empty]")?.remove();
-          if (following) {
-            for (let size = pre.textContent.length; size > keep && pre.childNodes.length > 1; pre.firstChild.remove()) size -= pre.firstChild.length;
-            scrollToEnd(pre);
-          }
-        }
-        setText(problem, response.ok ? "" : "Cannot read new output.");
-      } catch (e) {
-        setText(problem, "Cannot read new output: the master is unreachable.");
-      }
-      return 1000;
-    });
-  }
-
   // Keep the end of the log on a job's page current. One small read is in flight at a time, however often the
   // page refreshes. The log of a process that has exited is read once.
   function showLogEnds(part) {
@@ -247,7 +218,6 @@
   });
 
   if (crypto.subtle) document.querySelectorAll("[data-form-key]").forEach(checkFormKey);
-  document.querySelectorAll("[data-follow]").forEach(followLog);
   document.querySelectorAll('[data-live="log"]').forEach(showLogEnds);
   document.querySelectorAll('[data-live="progress"]').forEach(showProgress);
   if (document.querySelector("[data-live]")) repeat(still ? longestPause : shortestPause, refresh);

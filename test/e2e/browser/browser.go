@@ -40,20 +40,23 @@ type Browser struct {
 	notes    sync.WaitGroup
 }
 
+// Path returns where Chromium is, or skips the test if it is not installed.
+func Path(t *testing.T) string {
+	t.Helper()
+	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	t.Skip("no Chromium on this machine: `make -C test/e2e all` installs it as root on Debian")
+	return ""
+}
+
 // New starts Chromium, or skips the test if it is not installed. The browser has no client
 // certificate and trusts no server certificate but the given one.
 func New(t *testing.T, trusted *x509.Certificate, more ...chromedp.ExecAllocatorOption) *Browser {
 	t.Helper()
-	path := ""
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
-		if p, err := exec.LookPath(name); err == nil {
-			path = p
-			break
-		}
-	}
-	if path == "" {
-		t.Skip("no Chromium on this machine: `make -C test/e2e all` installs it as root on Debian")
-	}
+	path := Path(t)
 	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox,
 		chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(timeout))
 	pin := sha256.Sum256(trusted.RawSubjectPublicKeyInfo)
@@ -192,21 +195,30 @@ func (b *Browser) Until(t *testing.T, what, js string) {
 	t.Logf("%s after %s", what, time.Since(began).Round(time.Millisecond))
 }
 
-// Shot saves a screenshot in $HEARTH_WEB_SHOTS, if set.
+// Shot saves a screenshot of the whole page in $HEARTH_WEB_SHOTS, if set.
 func (b *Browser) Shot(t *testing.T, name string) {
 	t.Helper()
-	dir := os.Getenv("HEARTH_WEB_SHOTS")
-	if dir == "" {
-		return
+	if dir := os.Getenv("HEARTH_WEB_SHOTS"); dir != "" {
+		b.save(t, chromedp.FullScreenshot(100), filepath.Join(dir, name+".png"))
 	}
+}
+
+// Picture saves what the window shows as a PNG file.
+func (b *Browser) Picture(t *testing.T, path string) {
+	t.Helper()
+	b.save(t, chromedp.CaptureScreenshot(), path)
+}
+
+func (b *Browser) save(t *testing.T, capture chromedp.Action[[]byte], path string) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, timeout)
 	defer cancel()
-	png, err := chromedp.Run(ctx, chromedp.FullScreenshot(100))
+	png, err := chromedp.Run(ctx, capture)
 	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
+		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}
 	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, name+".png"), png, 0o600)
+		err = os.WriteFile(path, png, 0o600)
 	}
 	if err != nil {
 		t.Error(err)

@@ -73,6 +73,12 @@ func painted(t *testing.T, b *browser.Browser, chart, color string) {
 // openSite starts a browser and a cluster. site is the web UI of the master shown, which is a standby if there is one.
 func openSite(t *testing.T, size e2e.Size) (b *browser.Browser, c *e2e.Cluster, shown *e2e.Node, site string) {
 	t.Helper()
+	browser.Path(t) // a skip should come before the cluster
+	return openSiteOf(t, e2e.NewCluster(t, size))
+}
+
+func openSiteOf(t *testing.T, c *e2e.Cluster) (b *browser.Browser, _ *e2e.Cluster, shown *e2e.Node, site string) {
+	t.Helper()
 	publicCA := testca.Of(t, "public")
 	public := filepath.Join(t.TempDir(), "ui")
 	if _, err := publicCA.Authority.Issue(public, ca.Request{
@@ -82,13 +88,12 @@ func openSite(t *testing.T, size e2e.Size) (b *browser.Browser, c *e2e.Cluster, 
 		t.Fatal(err)
 	}
 	b = browser.New(t, tlsconf.LocalCert(testca.Load(t, public).Server()))
-	c = e2e.NewCluster(t, size)
 	files := testca.Files(public)
 	shown = c.Masters[0]
-	if size.Masters > 1 {
+	if len(c.Masters) > 1 {
 		shown = c.Standbys(t)[0]
 	}
-	shown = c.RestartWith(t, shown, e2e.Key("http.cert_file", files.CertFile), e2e.Key("http.key_file", files.KeyFile))
+	shown = c.RestartWith(t, shown, append(shown.Flags, e2e.Key("http.cert_file", files.CertFile), e2e.Key("http.key_file", files.KeyFile))...)
 	site = "https://" + strings.Replace(shown.HTTP, "127.0.0.1", "ui.localhost", 1)
 
 	b.Do(t, desktop())
@@ -118,8 +123,8 @@ func TestWeb_Browser(t *testing.T) {
 	b.Until(t, "the charts have the allocation and the use", `(d => !!d.seconds && d.cores.allocated.at(-1) === 3 && d.cores.offered.at(-1) === 8 &&
 		d.memory_mib.allocated.at(-1) === 6144 && d.memory_mib.used.at(-1) > 0)(JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
 	for _, chart := range []string{"cores", "memory"} {
-		painted(t, b, chart, "busy")  // allocated
-		painted(t, b, chart, "ember") // used
+		painted(t, b, chart, "busy") // allocated
+		painted(t, b, chart, "used") // used
 	}
 	shots(t, b, "overview")
 	wantInPlace := func() {
@@ -196,7 +201,7 @@ func TestWeb_FirstPageIsTheViewers(t *testing.T) {
 	c.As(t, ann, "submit", "--detach", "--name", "huge", "--memory", "1t", "--", "true").WantCode(t, 0)
 	shows(t, b, ".own", "largest worker")
 	c.Run(t, "settings", "set", "user.ann.max_cores=32").WantCode(t, 0)
-	shows(t, b, ".own .attention", "no such topic")
+	shows(t, b, `[data-live="attention"]`, "no such topic")
 	shots(t, b, "first-user")
 	b.Do(t, chromedp.EmulateViewport(390, 844))
 	if height := browser.Eval[int](t, b, "document.documentElement.scrollHeight"); height > 3000 {
@@ -276,7 +281,7 @@ func TestWeb_ScheduleAndRerun(t *testing.T) {
 func checkJobChart(t *testing.T, c *e2e.Cluster, b *browser.Browser, app model.JobID) {
 	t.Helper()
 	painted(t, b, "memory", "busy")
-	painted(t, b, "memory", "ember")
+	painted(t, b, "memory", "used")
 	const text = `document.getElementById("jobchart-memory").textContent`
 	b.Until(t, "the job's chart has a summary", `/^Used .* MiB on average.* Allocated up to/.test(`+text+`)`)
 
@@ -329,7 +334,7 @@ func showFailedDriver(t *testing.T, c *e2e.Cluster, b *browser.Browser, site str
 	browser.Eval[string](t, b, `document.querySelector('form[action$="/search"] input').value = "No Such Table"`)
 	b.Press(t, "/search", ".hits mark")
 	shots(t, b, "search")
-	b.Follow(t, ".hits a", "mark#line")
+	b.Follow(t, ".hits a", "#line")
 }
 
 // showProgress checks that the page of a running driver shows its progress, as text.

@@ -34,6 +34,9 @@ func TestWeb_OldFailuresStayInSight(t *testing.T) {
 	failed := submitAs(t, c, ann, "--name", "Export-sales-1", "--executors", "2", "--retries", "0", "--", "sh", "-c",
 		`[ "$HEARTH_EXECUTOR_ID" = 0 ] || exec sleep 1; printf '\033[31mno such table\033[0m\n' >&2; exit 2`)
 	c.AwaitEnded(t, failed, time.Minute)
+	array := submitAs(t, c, ann, "--name", "shards", "--completions", "4", "--executors", "1", "--retries", "0", "--", "sh", "-c",
+		`[ "$HEARTH_JOB_INDEX" != 1 ] || { echo shard one is corrupt; exit 7; }; echo fine`)
+	c.AwaitEnded(t, array, time.Minute)
 	for range 3 {
 		c.AwaitEnded(t, submitAs(t, c, ann, "--", "true"), time.Minute)
 	}
@@ -51,7 +54,14 @@ func TestWeb_OldFailuresStayInSight(t *testing.T) {
 	}
 	b.Open(t, site+"/", ".failures")
 	shots(t, b, "failures")
-	b.Follow(t, ".failures li a", `[data-live="unrecorded"] li`)
+	b.Follow(t, "#failed-"+string(array)+" a", `[data-live="unrecorded"] li`)
+	shows(t, b, `[data-live="log"] h2`, "executor 1 (index 1)")
+	shows(t, b, `[data-live="log"]`, "shard one is corrupt")
+	shots(t, b, "evicted-array")
+	b.Follow(t, `[data-live="blamed"] a`, "[data-log]")
+	shows(t, b, "h1", "shards / executor 1")
+	b.Open(t, site+"/", ".failures li")
+	b.Follow(t, "#failed-"+string(failed)+" a", `[data-live="unrecorded"] li`)
 	shots(t, b, "evicted")
 	b.Follow(t, fmt.Sprintf(`a[href="/logs/%s/0/stderr"]`, failed), "[data-log]")
 	wantTrue(t, b, "the log has no color codes", `document.querySelector("[data-log]").textContent.endsWith("no such table\n")`)
@@ -123,6 +133,7 @@ func TestWeb_AdvisesOnlyAKillThatHelps(t *testing.T) {
 	large := submitAs(t, c, ann, "--cores", "2", "--", "true")
 	b.Open(t, site+"/jobs/"+string(large), ".why")
 	shows(t, b, ".why", "ask an operator for more workers")
+	shows(t, b, `.holders a[href^="/jobs/app-"]`, "sleep")
 	c.Run(t, "kill", string(large)).WantCode(t, 0)
 
 	small := submitAs(t, c, ann, "--", "true")
@@ -151,4 +162,14 @@ func TestWeb_LongNamesFit(t *testing.T) {
 		b.Open(t, site+path, "main")
 		fits(t, b, "long-"+shot)
 	}
+}
+
+func TestWeb_StalledStreamNeedsAttention(t *testing.T) {
+	testtier.Long(t)
+	b, c, _, _ := operatorSite(t, 4)
+	submitStalledStream(t, c)
+	shows(t, b, `[data-live="attention"]`, "clicks has not finished a batch for 12m")
+	b.Follow(t, `[data-live="attention"] a`, `[data-live="streams"] tr`)
+	shows(t, b, "h1", "stream stalled")
+	shots(t, b, "stream")
 }

@@ -179,8 +179,8 @@ func TestWeb_SelectionAndScrollSurviveUpdates(t *testing.T) {
 	wantTrue(t, b, "the row keeps the focus", fmt.Sprintf(`document.activeElement.matches('%s a')`, row))
 	wantTrue(t, b, "the list stays scrolled", `card.isConnected && card.scrollLeft === 50`)
 
-	b.Open(t, fmt.Sprintf("%s/logs/%s/0/stdout", site, clock), "[data-log]")
-	selectText("[data-log]")
+	b.Open(t, fmt.Sprintf("%s/logs/%s/0/stdout", site, clock), "[data-log] > span")
+	selectText("[data-log] > span")
 	b.Until(t, "the log grows", `document.querySelector("[data-log]").textContent.length > selected.length + 200`)
 	wantTrue(t, b, "the selection stays in the log", stillSelected)
 	wantQuiet(t, b, site)

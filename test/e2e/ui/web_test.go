@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -160,6 +161,16 @@ func sumsAgree(t *testing.T, m *e2e.Node, v api.ClusterView) {
 // float formats a number as Prometheus does.
 func float(n int64) string { return fmt.Sprintf("%g", float64(n)) }
 
+// submitStalledStream starts a driver that reports its streaming queries as Spark's would.
+func submitStalledStream(t *testing.T, c *e2e.Cluster) (id string) {
+	t.Helper()
+	began := time.Now().Add(-12 * time.Minute).UnixMilli()
+	streams := fmt.Sprintf(`[{"name":"clicks","state":"active","batch":4711,"progress_wall":%d,"busy_since_wall":%[1]d,"usual_ms":2300,
+		"input_rate":1520.5,"backlog":90000,"backlog_unit":"offsets"},{"name":"quiet","state":"idle"}]`, began)
+	return strings.TrimSpace(c.Run(t, "submit", "--deploy-mode", "cluster", "--name", "shop", "--memory", "64m", "--",
+		"sh", "-c", "echo '"+streams+"' >.hearth-streams; sleep 600").WantCode(t, 0).Stdout)
+}
+
 func TestMetrics_MatchDocs(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 1})
 	text, err := os.ReadFile(e2e.RepoPath("docs/reference/metrics.md"))
@@ -195,6 +206,7 @@ func TestMetrics_MatchDocs(t *testing.T) {
 		}
 	}
 	c.Run(t, "submit", "--service", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0)
+	submitStalledStream(t, c)
 	c.Run(t, "submit", "--name", "yearly", "--schedule", "@yearly", "--memory", "64m", "--", "true").WantCode(t, 0)
 	c.Run(t, "schedule", "run", "yearly", "--wait").WantCode(t, 0)
 	for _, m := range c.Masters {
@@ -226,7 +238,7 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 		return v.StateHash
 	}
 	before, seen := hash(), 0
-	links := regexp.MustCompile(`(?:href|src|action|data-follow)="(/[^"]*|\?[^"]*)"`)
+	links := regexp.MustCompile(`(?:href|src|action)="(/[^"]*|\?[^"]*)"`)
 	for _, n := range c.Nodes() {
 		visited, todo := map[string]bool{}, []string{"/"}
 		for len(todo) > 0 && len(visited) < 300 {
