@@ -62,6 +62,9 @@ golden: docs-tools ## regenerate golden files and reference docs
 		UPDATE=1 $(GO) test -count=1 $(call timeout,20m) $$dir $$args; \
 	done
 
+screenshots: ## retake the pictures of the manual in docs/images
+	@$(MAKE) -C test/e2e screenshots
+
 ##
 ## Check it:
 
@@ -105,7 +108,7 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
 CI_STEPS      := lint lint-languages generated site alerts test long python e2e-short spark-short
-NIGHTLY_STEPS := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
+NIGHTLY_STEPS := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress screenshots-script
 
 # make check-all consists of shards. Each must take at most 90 minutes on two cores, with empty caches.
 SHARDS         := ci race e2e day ansible doctests $(SPARK_PARTS:%=spark-%)
@@ -236,6 +239,10 @@ e2e-timed:
 
 upgrade-plain:
 	@$(MAKE) -C test/e2e upgrade
+
+# Keeps make screenshots working, and changes no picture.
+screenshots-script:
+	@$(MAKE) -C test/e2e screenshots IMAGES=$(CACHE)/screenshots
 
 spark-all:
 	@$(MAKE) -C test/e2e spark

@@ -125,6 +125,12 @@ spark: build spark-tools ## test with real Spark; deployments need root (SPARK_V
 	@for version in $(SPARK_VERSIONS) $(SPARK_SMOKE); do tools/install-spark.sh $$version; done
 	@$(TIMED) HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
+IMAGES ?= $(ROOT)/docs/images
+
+screenshots: build e2e-tools install-spark ## take the pictures of the manual from a scripted cluster (IMAGES=directory)
+	HEARTH_E2E_BINARY=$(E2E_BINARY) HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_IMAGES=$(abspath $(IMAGES)) \
+		$(GO) test -tags e2e,spark,screenshots -vet=off -count=1 $(call timeout,20m) -v -run '^TestScreenshots$$' ./test/e2e/ui
+
 # The install guide, a failover, Spark Connect and the code in spark/jvm.
 SPARK_SHORT := ^TestSpark(Deployment_Quickstart|Failover_DriversMasterKilled|Connect_RestartEndsSessions|Java_.*)$$
 # For the tests that need two releases, and those of the code that runs inside Spark.
