@@ -341,6 +341,8 @@ type WorkerSpark struct {
 	ShufflePort    int
 	// ClassSharing keeps a class cache (the JVM's CDS file) and PySpark's bytecode for each installation.
 	ClassSharing bool
+	// MavenRepository is the URL from which the worker downloads Comet.
+	MavenRepository string
 	// PrebuiltCaches is a directory from which the worker takes those files instead of creating them. Only tests
 	// set it; see EnvPrebuiltCaches.
 	PrebuiltCaches string
@@ -427,7 +429,7 @@ func DefaultWorker() WorkerConfig {
 			HTTPPort: DefaultWorkerHTTPPort,
 		},
 		HTTP:  HTTP{ClientAuth: ClientAuthRequire},
-		Spark: WorkerSpark{ShufflePort: DefaultShufflePort, ClassSharing: true},
+		Spark: WorkerSpark{ShufflePort: DefaultShufflePort, ClassSharing: true, MavenRepository: mavenCentral},
 		Worker: Worker{
 			WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
 			Python: WorkerPython{CacheMiB: DefaultPythonCacheMiB, SparkPackages: true},

@@ -383,6 +383,11 @@ func workerSparkKeys(c *WorkerConfig) []key {
 			value: boolValue(&c.Spark.ClassSharing),
 		},
 		{
+			section: "spark", name: "maven_repository",
+			usage: "mirror of Maven Central from which the worker downloads Comet for --accelerator",
+			value: repositoryValue(&c.Spark.MavenRepository),
+		},
+		{
 			section: "spark", name: "shuffle_service", flag: "spark-shuffle-service",
 			usage: "run the external shuffle service of the first Spark installation, so that shuffle data " +
 				"outlives idle and preempted executors",

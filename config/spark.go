@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -140,4 +141,18 @@ func (v *validator) sparkProxy(c *MasterConfig) {
 	if !s.ReverseProxyPort.Explicit && c.Network.GRPCPort == 0 {
 		s.ReverseProxyPort.Number = 0
 	}
+}
+
+const mavenCentral = "https://repo.maven.apache.org/maven2"
+
+// repositoryValue parses the URL of a Maven repository.
+func repositoryValue(p *string) value {
+	return scalarValue("url", func(text string) error {
+		text = strings.TrimSpace(text)
+		if text == "" || (model.Artifact{URL: text}).ValidateURL() != nil {
+			return errors.New("must be an http, https or file URL without a password, such as " + mavenCentral)
+		}
+		*p = text
+		return nil
+	}, func() string { return *p })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -41,6 +42,10 @@ func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
 	}
 	if a.python.HasUV() {
 		labels[model.CapabilityPython] = model.CapabilityValue
+	}
+	if a.launcher.Spark.CanRunComet() {
+		labels[comet.Capability] = model.CapabilityValue
+		labels[comet.CapabilityOf(comet.Version)] = model.CapabilityValue
 	}
 	if a.takesSecrets {
 		labels[model.CapabilitySecrets] = model.CapabilityValue

@@ -53,6 +53,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).decryptValues},
 		{run: (*launching).fetchArtifacts}, // the copies stay until the application ends
 		{run: (*launching).preparePython},  // the environment stays until the cleaner removes it
+		{run: (*launching).fetchComet},
 		{run: (*launching).endFetch},
 		{run: (*launching).localizeGang},
 		{run: (*launching).localizeDriver},
@@ -283,7 +284,17 @@ func (l *launching) probeDriver(ctx context.Context) error {
 // hour, so it does not count against maxStartsInFlight, and a planned restart does not wait for it: the next worker
 // process repeats the launch. A kill request cancels it.
 func (l *launching) fetchArtifacts(ctx context.Context) error {
-	if len(l.request.Spec.Artifacts) == 0 {
+	stage := func(ctx context.Context, x model.Artifact, cached string) error {
+		return l.stager.StageArtifact(ctx, l.request, x, cached)
+	}
+	return l.fetch(ctx, l.request.Spec.Artifacts, stage)
+}
+
+// fetch downloads each artifact, and passes its path in the cache to copyOut. It reports its progress to the leader.
+func (l *launching) fetch(
+	ctx context.Context, artifacts []model.Artifact, copyOut func(context.Context, model.Artifact, string) error,
+) error {
+	if len(artifacts) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
@@ -294,7 +305,7 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 	stop := l.reportProgress(ctx, progressInterval, l.artifactProgress(&current))
 	defer stop()
 	l.background.Go(func() { l.watchKill(ctx, l.ref, func() { kill(reconcile.ErrKilledDuringFetch) }) })
-	for _, x := range l.request.Spec.Artifacts {
+	for _, x := range artifacts {
 		current.Store(&x)
 		cached, unpin, err := l.Download(ctx, x)
 		if err != nil {
@@ -302,7 +313,7 @@ func (l *launching) fetchArtifacts(ctx context.Context) error {
 		}
 		defer unpin()
 		current.Store(nil)
-		if err := l.stager.StageArtifact(ctx, l.request, x, cached); err != nil {
+		if err := copyOut(ctx, x, cached); err != nil {
 			return fmt.Errorf("copy artifact %s: %w", x.Name, err)
 		}
 	}

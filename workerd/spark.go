@@ -35,7 +35,7 @@ const sparkCheckInterval = 2 * time.Second
 // loadSpark is the startup step that reads Spark's authentication secret and inspects each configured Spark
 // installation, or else the one in SPARK_HOME.
 func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
-	p.spark.ShuffleService = w.cfg.Spark.ShuffleService
+	p.spark.ShuffleService, p.spark.MavenRepository = w.cfg.Spark.ShuffleService, w.cfg.Spark.MavenRepository
 	p.spark.Node = launch.Node{Host: model.SparkHost(w.cfg.Advertise), Bind: model.SparkHost(w.cfg.Bind)}
 	driverHost := sparkconf.URLHost(ctx, net.DefaultResolver.LookupNetIP, w.cfg.Advertise, w.cfg.Bind)
 	p.spark.Node.DriverHost = model.SparkHost(driverHost)

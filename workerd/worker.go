@@ -26,6 +26,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/web"
 	"github.com/hearthd/hearth/wire"
@@ -403,7 +404,7 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 	labels := w.labels(p, p.spark.Installed)
 	others := []string{
 		model.TimeZoneLabel, sparkconf.KeytabCapability, model.CapabilityEncryptedValues, model.CapabilitySparkChdir,
-		model.CapabilityReadOnlyDir,
+		model.CapabilityReadOnlyDir, comet.Capability, comet.CapabilityOf(comet.Version),
 	}
 	reserved := len(model.Capabilities()) + len(others)
 	if most := model.MaxLabels - reserved; len(labels) > most {

@@ -3,12 +3,14 @@ package endpoint
 import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
-// sizeExecutors is submit.SizeExecutors for the current cluster. For stock Spark, summary says what the job loses.
+// sizeExecutors is submit.ChooseAccelerator and submit.SizeExecutors for the current cluster. For stock Spark, summary
+// says what the job loses.
 func sizeExecutors(v *fsm.View, spec *model.JobSpec, user string) (summary string, err error) {
 	return sizeExecutorsOn(SizingSite, v, spec, user)
 }
@@ -17,13 +19,21 @@ func sizeExecutors(v *fsm.View, spec *model.JobSpec, user string) (summary strin
 type siteFunc func(*fsm.View, model.Tenant) sizing.Site
 
 func sizeExecutorsOn(siteOf siteFunc, v *fsm.View, spec *model.JobSpec, user string) (summary string, err error) {
-	if spec.SparkSubmit && sparkconf.IsStock(spec.SparkProperties) {
-		return sparkconf.StockClusterNotice, nil
-	}
-	if !spec.SparkSubmit || !ChoosesExecutorSize(v) {
+	if !spec.SparkSubmit {
 		return "", nil
 	}
-	return submit.SizeExecutors(spec, siteOf(v, model.Tenant{Queue: spec.QueueName(), User: user}))
+	var accelerator comet.Outcome
+	if comet.ModeOf(spec.SparkProperties) != comet.Off { // first, because it narrows the workers
+		accelerator, err = submit.ChooseAccelerator(spec, SparkWorkers(v))
+	}
+	switch {
+	case err != nil:
+	case sparkconf.IsStock(spec.SparkProperties):
+		summary = sparkconf.StockClusterNotice
+	case ChoosesExecutorSize(v):
+		summary, err = submit.SizeExecutors(spec, siteOf(v, model.Tenant{Queue: spec.QueueName(), User: user}))
+	}
+	return accelerator.AddNote(summary), err
 }
 
 // ChoosesExecutorSize reports whether the policy gives Spark executors a default size.

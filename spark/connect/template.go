@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
@@ -82,7 +83,7 @@ func (t Template) Validate() error {
 // template's. Errors wrap model.ErrInvalid or model.ErrTooLarge.
 func (t Template) Spec(user string, own map[string]string, site Site) (model.JobSpec, error) {
 	props := map[string]string{}
-	maps.Copy(props, t.Properties)
+	maps.Copy(props, comet.AsDefault(t.Properties))
 	if t.Version != "" {
 		props[submit.VersionProperty] = t.Version
 	}
@@ -93,9 +94,12 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Job
 	all := t.defaultProperties(site.Settings.Policy, stock)
 	all["spark.app.name"] = serverName(own[submit.ProjectProperty])
 	all[submit.QueueProperty] = queueOf(user, site.Settings)
-	maps.Copy(all, site.Settings.SparkDefaults)
+	maps.Copy(all, comet.AsDefault(site.Settings.SparkDefaults))
 	if version := all[submit.VersionProperty]; version == "" || release.Compare(version, oldestSeries) < 0 {
 		all[submit.VersionProperty] = usualSeries(site.Workers)
+		if comet.ModeOf(own) == comet.Required {
+			all[submit.VersionProperty] = comet.Series
+		}
 	}
 	all = sparkconf.Normalize(sparkconf.Merge(all, props, own))
 	version := all[submit.VersionProperty]

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
@@ -54,11 +55,12 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 		}
 		spec := spec // other goroutines read the original
 		spec.Require = g.executorLabels(ctx, c, m, spec.Require)
-		if g.isStockByDefault(m, cmp.Or(model.SparkCredential(c.token()), attempt)) {
+		credential := cmp.Or(model.SparkCredential(c.token()), attempt)
+		if g.isStockByDefault(m, credential) {
 			spec = spec.Clone()
 			makeStock(&spec)
 		}
-		spec = g.withSize(ctx, c, m, spec, attempt)
+		spec = g.withAccelerator(g.withSize(ctx, c, m, spec, attempt), credential)
 		if err := g.register(ctx, c, spec, attempt); err != nil && ctx.Err() == nil {
 			g.reject(c, frame.Frame{Type: frame.OneWay}, err)
 		}
@@ -154,6 +156,9 @@ func specOf(m message.RegisterApplication) (model.JobSpec, string, error) {
 		spec.Require = map[string]string{}
 	}
 	spec.Require[installation] = model.SparkLabelValue
+	if version := comet.OutcomeOf(spec.Spark).Version; version != "" {
+		spec.Require[comet.CapabilityOf(version)] = model.CapabilityValue
+	}
 	if s.shufflePort != "" {
 		spec.Require[model.SparkLabelShufflePort] = s.shufflePort
 	}

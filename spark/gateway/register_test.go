@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
@@ -118,6 +119,16 @@ func TestSpecOf_MarksDividedGPUs(t *testing.T) {
 		spec, _, err := specOf(m)
 		if got := slices.Contains(spec.Command.Env, sparkconf.DividedGPUsEnv); err != nil || got != tc.want {
 			t.Errorf("%d of %d GPUs: got %t and error %v, want %t", tc.task, tc.executor, got, err, tc.want)
+		}
+	}
+}
+
+func TestSpecOf_ExecutorsNeedTheDriversComet(t *testing.T) {
+	for option, want := range map[string]string{"-Dspark.network.hearth.comet=1.0.0": "true", "-D" + comet.ReasonProperty + "=none": ""} {
+		m := registration(nil)
+		m.Command.JavaOpts = []string{option}
+		if spec, _, err := specOf(m); err != nil || spec.Require["hearth/comet-1.0.0"] != want {
+			t.Errorf("%s: got %v and %v, want the capability to be %q", option, spec.Require, err, want)
 		}
 	}
 }

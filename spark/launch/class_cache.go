@@ -24,6 +24,14 @@ const maxClassCacheHeapMiB = 31 << 10
 
 func (in *Installation) allJars() string { return filepath.Join(in.Home, "jars", "*") }
 
+// cachedClassPath returns the entries with which a class path must start to use the class cache.
+func (in *Installation) cachedClassPath() string {
+	if in.cometDir == "" {
+		return in.allJars()
+	}
+	return in.allJars() + ":" + cometJar(in.cometDir)
+}
+
 // ClassCacheName returns a file name for the installation's class cache (class data sharing), which changes
 // when Java or a jar does. It fails if JVMs cannot safely use a class cache.
 func (in *Installation) ClassCacheName() (string, error) {
@@ -51,7 +59,7 @@ func (in *Installation) CacheInputs() string {
 	return text.String()
 }
 
-// jars returns the paths that allJars stands for.
+// jars returns the paths that cachedClassPath stands for.
 func (in *Installation) jars() ([]string, error) {
 	dir := filepath.Dir(in.allJars())
 	entries, err := os.ReadDir(dir)
@@ -60,6 +68,9 @@ func (in *Installation) jars() ([]string, error) {
 		if filepath.Ext(e.Name()) == ".jar" {
 			jars = append(jars, filepath.Join(dir, e.Name()))
 		}
+	}
+	if in.cometDir != "" {
+		jars = append(jars, cometJar(in.cometDir))
 	}
 	return jars, err
 }
@@ -129,13 +140,14 @@ func (in *Installation) CreateClassCache(ctx context.Context, dir string, config
 	delete(env, "PYSPARK_DRIVER_PYTHON") // it may name a notebook server
 	env["TMPDIR"] = dir
 	env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf(`%s -Djava.io.tmpdir="%s"`, env["JAVA_TOOL_OPTIONS"], dir)
+	forComet := in.trainComet(env)
 	// Hearth's jar comes last, as in a job, because its UI filter for Spark 3 must not hide that of Spark 4.
 	env["SPARK_DIST_CLASSPATH"] = strings.TrimPrefix(env["SPARK_DIST_CLASSPATH"]+":"+jvm.AgentJarName, ":")
 	train := []string{
 		filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local",
 		"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-		"--class", jvm.Training, "spark-internal", "a", "b",
 	}
+	train = slices.Concat(train, forComet, []string{"--class", jvm.Training, "spark-internal", "a", "b"})
 	if err := runNice(ctx, train, env, dir, configure); err != nil {
 		return "", err
 	}
@@ -145,14 +157,14 @@ func (in *Installation) CreateClassCache(ctx context.Context, dir string, config
 	// The class path starts with an empty entry, which stands for the working directory. Unlike an entry that names
 	// the directory, it does not become part of the class path that the cache requires of its users.
 	dump := []string{
-		in.Java, "-Xmx1g", "-cp", ":" + in.allJars(), "-Xshare:dump",
+		in.Java, "-Xmx1g", "-cp", ":" + in.cachedClassPath(), "-Xshare:dump",
 		"-Djava.security.properties=../" + jvm.UnsignedJars,
 		"-XX:SharedClassListFile=../" + classes, "-XX:SharedArchiveFile=../" + cache,
 	}
 	if err := runNice(ctx, dump, env, filepath.Join(dir, stubs), configure); err != nil {
 		return "", err
 	}
-	check := slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"},
+	check := slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.cachedClassPath(), "-Xshare:on"},
 		classCacheOptions(cache), []string{"-version"})
 	if err := runNice(ctx, check, env, dir, configure); err != nil {
 		return "", err

@@ -63,6 +63,9 @@ type Paths struct {
 	ResourcesFile string // empty without resources
 	ClassCache    string // the JVM's class data sharing file; may be empty
 	Bytecode      string // compiled PySpark; may be empty
+	// CometDir has Comet's jar and native library if the process WantsComet. CometClassCache is the ClassCache of
+	// Installation.WithComet, and may be empty.
+	CometDir, CometClassCache string
 	// LogURL is the address of the process's logs, to which "/stdout" or "/stderr" is appended.
 	LogURL string
 	// Open opens a file or directory with the permissions of the process.
@@ -149,6 +152,9 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	}
 	if !j.stock {
 		j.defaults = executorDefaults()
+	}
+	if err := in.accelerateExecutor(&j, o); err != nil {
+		return Process{}, err
 	}
 	j.findSentFiles(&o.Spec)
 	j.features = []jvm.Feature{jvm.Codecs, jvm.Files, jvm.Kryo}

@@ -38,6 +38,9 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if j.stock && !sparkconf.IsStock(submitted) { // the submission could not say so
 		p.Warnings = append(p.Warnings, stockWorkerWarning)
 	}
+	if err := in.accelerateDriver(&j, submitted, props); err != nil {
+		return Process{}, err
+	}
 	reviseExecutorEnv(props, ParseEnv(o.Spec.Command.Env), j.env, o.Spec.RequiredSecrets())
 	dropJupyter(props, sparkconf.DriverPython)
 	dropJupyter(j.env, driverPythonVar)

@@ -36,6 +36,9 @@ type Installation struct {
 	DefaultLocalDirs string
 	// Env is the worker's environment after spark-env.sh.
 	Env Env
+
+	hasOwnComet bool   // an operator has added Comet to the jars
+	cometDir    string // set by WithComet
 }
 
 // Env is a process environment.
@@ -135,6 +138,7 @@ func (in *Installation) readVersion() error {
 	}
 	coreJar := regexp.MustCompile(`^spark-core_(\d+\.\d+)-(\d+\.\d+\..+)\.jar$`)
 	for _, e := range entries {
+		in.hasOwnComet = in.hasOwnComet || strings.HasPrefix(e.Name(), "comet-spark")
 		m := coreJar.FindStringSubmatch(e.Name())
 		if m == nil || strings.HasSuffix(m[2], "-tests") {
 			continue

@@ -38,6 +38,8 @@ type jvmSpec struct {
 	needsJar bool
 	// sentFiles are the files that the JVM finds through ClassPathDir.
 	sentFiles []string
+	// comet is set if the JVM gets the files in Paths.CometDir.
+	comet bool
 }
 
 // findSentFiles sets j.sentFiles. Standalone puts no files on the class path.
@@ -54,6 +56,9 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 		return nil, sparkconf.ErrStockChdir
 	}
 	j.classPath = paths.withOwnEntries(j.classPath)
+	if j.comet {
+		j.libraryPath = append(slices.Clip(j.libraryPath), paths.CometDir)
+	}
 	if len(j.libraryPath) > 0 {
 		const name = "LD_LIBRARY_PATH"
 		dirs := slices.Concat(j.libraryPath, []string{j.env[name], in.Env[name]})
@@ -96,8 +101,15 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	}
 	first := j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
-	if paths.ClassCache != "" && sameSetup && canShareClasses(j, chosen) {
-		argv, first = append(argv, classCacheOptions(paths.ClassCache)...), []string{in.allJars()}
+	cache, cached := paths.ClassCache, in.cachedClassPath()
+	if j.comet { // after Spark's jars, so that the JVM can use the class cache without Comet until it has the other
+		env["SPARK_DIST_CLASSPATH"] += ":" + cometJar(paths.CometDir)
+	}
+	if j.comet && paths.CometClassCache != "" {
+		cache, cached = paths.CometClassCache, in.WithComet(paths.CometDir).cachedClassPath()
+	}
+	if cache != "" && sameSetup && canShareClasses(j, chosen) {
+		argv, first = append(argv, classCacheOptions(cache)...), []string{cached}
 	}
 	classPath := in.classPath(first, env)
 	return slices.Concat(argv, []string{"-cp", classPath}, j.heapOptions(chosen), jitOptions(chosen), j.options), nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
@@ -24,7 +25,7 @@ func (r Request) WithDefaults(defaults map[string]string) Request {
 	}
 	props := map[string]string{}
 	maps.Copy(props, r.Properties) // Spec and Warning must see the credentials too
-	maps.Copy(props, sparkconf.Merge(defaults, r.own))
+	maps.Copy(props, sparkconf.Merge(comet.AsDefault(defaults), r.own))
 	r.Properties = props
 	return r
 }
@@ -100,7 +101,7 @@ func Refresh(spec *model.JobSpec, defaults map[string]string, masters []string, 
 func withCurrentDefaults(old model.JobSpec, defaults map[string]string) (model.JobSpec, error) {
 	own := old.OwnSettings
 	r := Request{Resource: NoResource, Scala: own.Scala, selected: own.Release}
-	r.Properties = sparkconf.Merge(defaults, own.Properties)
+	r.Properties = sparkconf.Merge(comet.AsDefault(defaults), own.Properties)
 	if own.Requirements {
 		r.Properties[model.SparkRequirementsProperty] = cmp.Or(old.Python, &model.Python{}).Requirements
 	}

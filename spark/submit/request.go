@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
@@ -131,7 +132,7 @@ func (r Request) Spec(masters []string) (model.JobSpec, error) {
 	props := r.driverProperties()
 	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), r.readMaxRuntime(&spec),
 		r.readRecurring(&spec), r.readSecrets(&spec), sparkconf.CheckStock(props), r.checkNoStockVar(),
-		checkNoCredentials(argv, props)); err != nil {
+		readAccelerator(&spec, props), checkNoCredentials(argv, props)); err != nil {
 		return model.JobSpec{}, err
 	}
 	if err := r.checkOwnValues(); err != nil {
@@ -238,7 +239,7 @@ func (r Request) readPolicy(spec *model.JobSpec) (err error) {
 	known := []string{
 		DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, NotifyProperty, ReplaceProperty, RetriesProperty,
 		RetryDelayProperty, RequireProperty, jvm.StreamingShuffleProperty, sparkconf.TablesDir, sparkconf.Chdir,
-		sparkconf.Scratch,
+		sparkconf.Scratch, comet.Property,
 	}
 	if err := sparkconf.CheckTablesDir(r.Properties); err != nil {
 		return err

@@ -59,6 +59,8 @@ func HearthRules() Rules {
 		Pairs: append(workDirPairs(), []Pair{
 			{"api", "internal/safetext", "an error may quote a user"},
 			{"api", "model", "views show domain types"},
+			{"spark/comet", "model", "workers advertise Comet as a capability"},
+			{"spark/comet", "spark/sparkconf", "stock Spark rules Comet out"},
 			{"spark/driverstate", "api", "Spark's endpoints derive the states from a job's view"},
 			{"spark/driverstate", "model", "the states derive from the job's record"},
 			{"spark/sparkconf", "model", "the secrets of a job are one of the lists that merge"},
@@ -272,6 +274,7 @@ func layers() map[string]Layer {
 		"security/secretkeys":        {1, "encrypts users' secrets"},
 		"security/tlsconf":           {1, "TLS from files"},
 		"spark/auth":                 {1, "authentication and encryption of Spark RPC connections"},
+		"spark/comet":                {0, "the pinned release of Comet, and who runs with it"},
 		"spark/connect":              {4, "per-user Spark Connect servers and their proxy"},
 		"spark/driverstate":          {0, "the states that Spark Standalone has for a cluster-mode driver"},
 		"spark/frame":                {0, "frames of the Spark RPC transport"},

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
@@ -71,7 +72,8 @@ type Launcher struct {
 	// UsableRoots returns those directories in SPARK_LOCAL_DIRS that a new Spark process should get.
 	UsableRoots func(roots []string) ([]string, error)
 
-	caches startupCaches
+	caches          startupCaches
+	installingComet sync.Mutex
 }
 
 // command holds the parts of a launch that depend on the kind of application.

@@ -24,6 +24,8 @@ type Spark struct {
 	Rotation       supervisor.Rotation // of executors; Spark does not rotate the output of drivers
 	// KeepFiles keeps all local files of a terminated process, and KeepRDDs its cached blocks.
 	KeepFiles, KeepRDDs bool
+	// MavenRepository is the URL from which the worker downloads Comet.
+	MavenRepository string
 }
 
 // Select is like launch.Select, but skips installations that have changed since they were loaded.
@@ -64,6 +66,7 @@ func (l *Launcher) sparkCommand(lr *wire.LaunchRequest, user *account.Account, d
 		Open:       user.Open,
 		Dir:        dir,
 	}
+	paths.CometDir, paths.CometClassCache = l.cometDir(), l.caches.path(in, cometClassCache)
 	mkdir := func(dir string) error { return l.mkdirLocal(dir, lr, user) }
 	roots, err := l.UsableRoots(in.LocalDirs())
 	if err != nil {

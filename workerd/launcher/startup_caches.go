@@ -7,12 +7,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -39,6 +39,8 @@ const (
 const (
 	classCache    = "class cache"
 	bytecodeCache = "PySpark bytecode cache"
+	// cometClassCache is created only after a job has made the worker fetch Comet.
+	cometClassCache = "class cache for Comet"
 )
 
 // startupCaches holds the files that shorten the startup of each Spark installation's executors and drivers.
@@ -73,6 +75,16 @@ func classCacheBuilder(in *launch.Installation) cacheBuilder {
 	return cacheBuilder{cacheKey{in, classCache}, in.ClassCacheName, in.CreateClassCache}
 }
 
+// cacheBuilders returns the caches that an installation should have now.
+func (l *Launcher) cacheBuilders(in *launch.Installation) []cacheBuilder {
+	builders := []cacheBuilder{bytecodeBuilder(in), classCacheBuilder(in)}
+	if in.WhyNoComet() != "" || !l.hasComet() {
+		return builders
+	}
+	with := in.WithComet(l.cometDir())
+	return append(builders, cacheBuilder{cacheKey{in, cometClassCache}, with.ClassCacheName, with.CreateClassCache})
+}
+
 // KeepStartupCaches creates the caches, and replaces them after an update of the host, until ctx is canceled. A JVM
 // ignores the class cache of another Java or of other jars, so every start would be slow from then on.
 func (l *Launcher) KeepStartupCaches(ctx context.Context, log hclog.Logger) {
@@ -80,7 +92,7 @@ func (l *Launcher) KeepStartupCaches(ctx context.Context, log hclog.Logger) {
 		for _, in := range l.Spark.Installed {
 			text += in.CacheInputs()
 		}
-		return text
+		return text + strconv.FormatBool(l.hasComet())
 	}
 	guard := hang.NewGuard(updateCheckTimeout)
 	built, _ := hang.Call(guard, inputs)
@@ -124,7 +136,7 @@ func (l *Launcher) createMissingCaches(ctx context.Context, log hclog.Logger) {
 		if in.Check() != nil { // the worker no longer offers it
 			continue
 		}
-		for _, b := range []cacheBuilder{bytecodeBuilder(in), classCacheBuilder(in)} {
+		for _, b := range l.cacheBuilders(in) {
 			switch path, err := l.ensureCache(ctx, b, log); {
 			case ctx.Err() != nil:
 				return
@@ -192,20 +204,11 @@ func (l *Launcher) createCache(ctx context.Context, b cacheBuilder, path string)
 	if err != nil {
 		return err
 	}
-	// Copy it, so that only the worker can change it later. A JVM crashes on a truncated class cache,
-	// so it must be on disk before it gets its name.
+	// Copy it, so that only the worker can change it later.
 	src, err := user.Open(made)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
-	dst, err := os.CreateTemp(filepath.Dir(path), "new")
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(dst, src)
-	if err := errors.Join(err, dst.Chmod(0o444), dst.Sync(), dst.Close()); err != nil {
-		return err
-	}
-	return os.Rename(dst.Name(), path)
+	return publish(src, path)
 }

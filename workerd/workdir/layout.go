@@ -21,6 +21,7 @@ import (
 //	.tmp/            what each launch keeps until it is cleaned up; see LaunchID
 //	.unarchived/     how much output is in the log archive (package logship)
 //	artifacts/       the download cache (package fetch)
+//	comet/           the pinned release of Comet, once a job has needed it (package launcher)
 //	generations/     which removed users were purged (package purge)
 //	homes/           the homes of allocated UIDs (package account)
 //	purged/          files of removed users that await deletion (package purge)

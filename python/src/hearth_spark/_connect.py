@@ -61,6 +61,7 @@ def connect(
     secrets: Mapping[str, str] | None = None,
     conf: Mapping[str, object] | StrPath | None = None,
     queue: str | None = None,
+    accelerator: str | None = None,
     python: str | None = None,
     restart: bool = False,
     cluster: str | None = None,
@@ -88,6 +89,7 @@ def connect(
         secrets: For each environment variable, the name of a secret from `hearth secret set`.
         conf: Spark properties of the server, such as `{"spark.executor.memory": "8g"}`, or a file of them.
         queue: The queue to run in.
+        accelerator: `"comet"` to run SQL in native code, or `"none"` to override the cluster's default.
         python: The server's Python version. The default is that of this process, which UDFs need.
             Pass `""` to accept the workers' own version.
         restart: Whether to replace the server, for example because a secret or a default of the cluster has changed.
@@ -121,6 +123,7 @@ def connect(
         pin(chosen)
     flags = _cli.flags(project=with_extras, requirements=requirements and _absolute(requirements), queue=queue)
     flags += _cli.flags(conf=conf) if isinstance(conf, Mapping) else _cli.flags(properties_file=_absolute(conf))
+    flags += _cli.flags(accelerator=accelerator)
     flags += _cli.flags(scratch=True) if scratch else []
     flags += _cli.secret_flags(secrets) + _cli.path_flags(include=include, exclude=exclude)
     # Links stay, because the workers may have only the link's path.

@@ -145,6 +145,7 @@ def submit(
     env_file: Sequence[StrPath] | StrPath = (),
     conf: Mapping[str, object] | None = None,
     queue: str | None = None,
+    accelerator: str | None = None,
     flags: Sequence[StrPath] = (),
     cluster: str | None = None,
 ) -> Job:
@@ -173,6 +174,7 @@ def submit(
         env_file: A file of more variables, such as `".env"`, whose values the masters encrypt. `env` overrides it.
         conf: Spark properties, such as `{"spark.executor.memory": "8g"}`.
         queue: The queue to run in.
+        accelerator: `"comet"` to run SQL in native code, or `"none"` to override the cluster's default.
         flags: Other flags of `hearth spark submit`, such as `["--retries", "2"]`, except `--schedule` and those
             for waiting, output and choosing a cluster.
         cluster: A name from `hearth cluster list`, for this job only. The default is the program's cluster.
@@ -210,6 +212,7 @@ def submit(
         env=env,
         conf=conf,
         queue=queue,
+        accelerator=accelerator,
     )
     options += _cli.path_flags(include=include, exclude=exclude, env_file=env_file)
     options += [f"--unset-env={variable}" for variable, value in (env or {}).items() if value is None]

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/jobwatch"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/comet"
 )
 
 func newJobShow(s cmdutil.Streams) *cobra.Command {
@@ -274,7 +275,9 @@ func printDetails(w io.Writer, v api.JobView) {
 		field(w, "memory", v.Overhead.Explain(v.MemoryMiB))
 		field(w, "max cores", unlessZero(v.CoresMax))
 	}
-	field(w, "size", v.Sizing)
+	size, accelerator := comet.CutNote(v.Sizing)
+	field(w, "size", size)
+	field(w, "accelerator", accelerator)
 	field(w, "requires", strings.Join(assignments(v.Require), ", "))
 	field(w, "prefers", strings.Join(assignments(v.Prefer), ", "))
 }

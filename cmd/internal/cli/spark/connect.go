@@ -290,7 +290,8 @@ func addConnectProject(
 // groupConnectFlags arranges the help of `hearth spark connect start` and `restart`.
 func groupConnectFlags(cmd *cobra.Command) {
 	cmdutil.GroupFlags(cmd, "Resource flags",
-		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
+		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue",
+		"accelerator")
 	properties := []string{
 		"chdir", "scratch", "conf", "properties-file", "secret", "principal", "keytab", "ignore-saved",
 	}
@@ -312,7 +313,7 @@ func groupConnectFlags(cmd *cobra.Command) {
 func bindSharedOptions(cmd *cobra.Command, conf *[]string) {
 	shared := []string{
 		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
-		"packages", "queue", "spark-version", "principal", "keytab", "chdir",
+		"packages", "queue", "spark-version", "principal", "keytab", "chdir", "accelerator",
 	}
 	for _, o := range sparkOptions() {
 		if slices.Contains(shared, o.flag) {

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/submit"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	sparksubmit "github.com/hearthd/hearth/spark/submit"
@@ -81,6 +82,10 @@ func sparkOptions() []sparkOption {
 			"fixed number of executors with --executor-cores, and otherwise the initial number", plainOption,
 		},
 		{"total-executor-cores", "spark.cores.max", "maximum total cores of all executors", plainOption},
+		{
+			"accelerator", comet.Property,
+			"comet to run SQL in native code, or none (default: none, or the cluster's default)", plainOption,
+		},
 		{"packages", "spark.jars.packages", "comma-separated Maven coordinates to download", plainOption},
 		{
 			"exclude-packages", "spark.jars.excludes",

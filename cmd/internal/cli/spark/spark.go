@@ -181,7 +181,7 @@ func groupSparkFlags(cmd *cobra.Command, s cmdutil.Streams) {
 		"driver-java-options")
 	cmdutil.GroupFlags(cmd, "Resource flags",
 		"executor-memory", "executor-cores", "num-executors", "total-executor-cores",
-		"driver-memory", "driver-cores", "master", "queue")
+		"driver-memory", "driver-cores", "master", "queue", "accelerator")
 	cmdutil.GroupFlags(cmd, "Waiting and output flags",
 		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
 	cmdutil.GroupFlags(cmd, "Dependency flags",

@@ -43,6 +43,13 @@ hearth_uv_wheels:
       uv-0.13.15-py3-none-manylinux2014_aarch64.manylinux_2_17_aarch64.musllinux_1_1_aarch64.whl"
     checksum: sha256:90cdd39dec3db716a6cfcc3b90747c380c47ec5b5996f3c68df472f58ec34e77
 
+# The jar of Comet that this version of Hearth uses. Only its src may be changed, because the workers verify it too.
+hearth_comet_jar:
+  name: comet-spark-spark4.1_2.13-1.3.0.jar
+  src: "https://repo.maven.apache.org/maven2/org/apache/datafusion/comet-spark-spark4.1_2.13/1.3.0/\
+    comet-spark-spark4.1_2.13-1.3.0.jar"
+  checksum: sha256:31b7dc8e3ecb941109ab2d2bbe7748cd8a86beca1c8d99688fbac4320c659e01
+
 # --- A host. Set these for all hosts, for a group or for one host. ---
 
 # The hosts reach each other at their SSH addresses. To use another address, set hearth_address for the host.
@@ -52,6 +59,9 @@ hearth_bind: ""
 
 # The Spark releases that the worker offers, each in /opt/spark-VERSION. The first is the default.
 hearth_spark_versions: [4.1.4]
+
+# Whether to put Comet's jar beside Spark 4.1, for --accelerator on a host that cannot reach Maven Central.
+hearth_comet: false
 
 # Settings in HCL, which replace or extend the generated master.hcl and worker.hcl.
 hearth_master_config: ""

@@ -29,13 +29,17 @@
       {%- endif -%}
       {{ needed }}
 
+- name: List the files to download
+  ansible.builtin.set_fact:
+    _hearth_downloads: "{{ _hearth_archives + ([hearth_comet_jar] if _hearth_comet_versions else []) }}"
+
 - name: Verify and download on this machine
   run_once: true
   delegate_to: localhost
   become: false
   vars:
     ansible_become: false # an inventory's variable would override the keyword
-    archives: "{{ ansible_play_hosts | map('extract', hostvars, '_hearth_archives') | flatten | unique }}"
+    archives: "{{ ansible_play_hosts | map('extract', hostvars, '_hearth_downloads') | flatten | unique }}"
   block:
     - name: Compute the packages' checksums
       ansible.builtin.stat:
@@ -63,7 +67,7 @@
         mode: "0700"
       when: archives | length > 0
 
-    - name: Download and verify Spark and uv
+    - name: Download and verify Spark, uv and Comet
       ansible.builtin.get_url:
         url: "{{ item.src if '://' in item.src else 'file://' ~ item.src | expanduser | realpath | urlencode }}"
         dest: "{{ _hearth_cache }}/{{ item.name }}"

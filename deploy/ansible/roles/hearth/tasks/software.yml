@@ -32,6 +32,16 @@
       changed_when: true
       when: not ansible_check_mode
 
+- name: Install Comet
+  ansible.builtin.copy:
+    src: "{{ _hearth_cache }}/{{ hearth_comet_jar.name }}"
+    dest: /opt/spark-{{ item }}/comet/
+    mode: "0644"
+    directory_mode: "0755"
+  loop: "{{ _hearth_comet_versions }}"
+  diff: false
+  when: not ansible_check_mode
+
 - name: Choose Spark's Python
   ansible.builtin.lineinfile:
     path: /opt/spark-{{ item }}/conf/spark-env.sh

@@ -54,3 +54,4 @@ _hearth_hosts: "{{ _hearth_masters + groups.hearth_workers | default([]) | rejec
 _hearth_is_master: "{{ inventory_hostname in _hearth_masters }}"
 _hearth_is_worker: "{{ not (_hearth_is_master and hearth_dedicated | bool) }}"
 _hearth_spark_versions: "{{ hearth_spark_versions | map('string') | list if _hearth_is_worker else [] }}"
+_hearth_comet_versions: "{{ _hearth_spark_versions | select('match', '4[.]1[.]') | list if hearth_comet | bool else [] }}"

@@ -2,6 +2,7 @@ package io.hearthd.spark;
 
 import io.hearthd.spark.agent.Agent;
 import io.hearthd.spark.allocation.Allocation;
+import io.hearthd.spark.comet.Comet;
 import io.hearthd.spark.driver.Differences;
 import io.hearthd.spark.driver.FailedParts;
 import io.hearthd.spark.driver.Progress;
@@ -48,6 +49,7 @@ public final class HearthPlugin implements SparkPlugin {
     clusterMode = true;
     startedAsStock = StockSpark.isChosen(submitted);
     Redaction.remember(submitted);
+    Comet.addPlugin(submitted);
     if (!startedAsStock || Redaction.hasSecrets()) {
       Plugins.add(submitted, HearthPlugin.class);
     }
@@ -105,6 +107,7 @@ public final class HearthPlugin implements SparkPlugin {
       SparkConf conf = context.conf();
       if (clusterMode) {
         parts.add(new Redaction());
+        Comet.configure(conf);
       }
       if (startedAsStock) {
         return;

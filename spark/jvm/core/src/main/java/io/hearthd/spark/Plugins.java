@@ -16,13 +16,21 @@ public final class Plugins {
 
   /** Makes a plugin the first of the list. */
   public static void add(SparkConf conf, Class<?> plugin) {
+    add(conf, plugin.getName());
+  }
+
+  public static void add(SparkConf conf, String plugin) {
     List<String> names = without(conf, plugin);
-    names.add(0, plugin.getName());
+    names.add(0, plugin);
     conf.set(PROPERTY, String.join(",", names));
   }
 
   /** Keeps a driver's plugin from its executors, which get the driver's properties. */
   public static void remove(SparkConf conf, Class<?> plugin) {
+    remove(conf, plugin.getName());
+  }
+
+  public static void remove(SparkConf conf, String plugin) {
     List<String> others = without(conf, plugin);
     if (others.isEmpty()) {
       conf.remove(PROPERTY);
@@ -38,9 +46,15 @@ public final class Plugins {
         EXTENSIONS, others.isEmpty() ? extension.getName() : others + "," + extension.getName());
   }
 
-  private static List<String> without(SparkConf conf, Class<?> plugin) {
+  /** Like addExtension, but the extension's rules run before those of all others. */
+  public static void addFirstExtension(SparkConf conf, Class<?> extension) {
+    String others = conf.get(EXTENSIONS, "");
+    conf.set(EXTENSIONS, extension.getName() + (others.isEmpty() ? "" : "," + others));
+  }
+
+  private static List<String> without(SparkConf conf, String plugin) {
     List<String> names = new ArrayList<>(Arrays.asList(conf.get(PROPERTY, "").split(",")));
-    names.removeAll(Arrays.asList(plugin.getName(), ""));
+    names.removeAll(Arrays.asList(plugin, ""));
     return names;
   }
 }

@@ -69,6 +69,9 @@ public final class Training {
         .distinct()
         .count();
     spark.range(0L, 100L, 1L, 2).selectExpr("id % 7").distinct().count();
+    if (spark.sparkContext().getConf().contains("spark.comet.version")) {
+      trainComet(spark);
+    }
     if (!spark.version().startsWith("3.")) { // whose Connect server would ignore the token
       trainConnect(spark.sparkContext());
     }
@@ -96,6 +99,27 @@ public final class Training {
     System.setProperty("spark.ui.filters", UI_FILTER);
     System.setProperty(
         "spark." + UI_FILTER + ".param.secretKey", Base64.getUrlEncoder().encodeToString(key));
+  }
+
+  /** Comet runs only the queries that read Parquet. */
+  private static void trainComet(SparkSession spark) {
+    spark
+        .sql("SELECT id, id % 7 k, string(id) s, id * 1.5 d, current_date() t FROM range(100)")
+        .write()
+        .parquet("rows");
+    spark.read().parquet("rows").createOrReplaceTempView("r");
+    for (String join : new String[] {"BROADCAST", "MERGE", "SHUFFLE_HASH"}) {
+      spark
+          .sql(
+              "SELECT /*+ "
+                  + join
+                  + "(b) */ a.k, sum(a.d * (1 - b.d)), avg(a.id), count(DISTINCT b.s),"
+                  + " rank() OVER (PARTITION BY a.k ORDER BY max(a.t))"
+                  + " FROM r a JOIN r b USING (id)"
+                  + " WHERE a.s LIKE '%1%' AND b.d > (SELECT min(d) FROM r)"
+                  + " GROUP BY a.k ORDER BY 2 LIMIT 5")
+          .collectAsList();
+    }
   }
 
   /** Makes one encrypted call over loopback, as an executor of a secured cluster does. */
