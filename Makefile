@@ -108,7 +108,7 @@ site: docs-tools ## build the documentation in dist/site, and fail on a broken l
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
 CI_STEPS      := lint lint-languages generated site alerts test long python e2e-short spark-short
-NIGHTLY_STEPS := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress screenshots-script
+NIGHTLY_STEPS := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat spark-comet vm stress screenshots-script
 
 # make check-all consists of shards. Each must take at most 90 minutes on two cores, with empty caches.
 SHARDS         := ci race e2e day ansible doctests $(SPARK_PARTS:%=spark-%)
@@ -247,7 +247,7 @@ screenshots-script:
 spark-all:
 	@$(MAKE) -C test/e2e spark
 
-spark-short $(SPARK_PARTS:%=spark-long-%) spark-doctests working-day spark-compat chaos soak vm-short vm stress ansible:
+spark-short $(SPARK_PARTS:%=spark-long-%) spark-doctests working-day spark-compat spark-comet chaos soak vm-short vm stress ansible:
 	@$(MAKE) -C test/e2e $@
 
 # For the scheduled workflows, which give each shard and each nightly step its own machine.

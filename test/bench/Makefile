@@ -128,13 +128,16 @@ TPCH_SCALE ?= 1
 tpch-tools: rig-tools
 	@$(call need,mvn unzip,maven unzip)
 
-tpch: build tpch-tools install-spark ## TPC-H with no settings (ONLY=standalone or comet, TPCH_SCALE=1)
+tpch: build tpch-tools install-spark ## TPC-H with no settings (TPCH_SCALE=1)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_SCALE=$(TPCH_SCALE) \
 		$(SPARK_TEST) -run '^TestTPCH_Benchmark$$/$(ONLY)'
 
 sql: build tpch-tools install-spark ## hearth sql, against spark-sql and Beeline (ONLY=start, csv or tpch)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_SCALE=$(TPCH_SCALE) \
 		$(SPARK_TEST) -run '^TestSQL_Benchmark$$/$(ONLY)'
+
+comet: build tpch-tools ## --accelerator comet, against Standalone and plain Spark (ONLY=tpch, tpcds or sales; TPCH_SCALE=1)
+	@HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_SCALE=$(TPCH_SCALE) $(SPARK_TEST) -run '^TestComet_Benchmark$$/$(ONLY)'
 
 memory: build tpch-tools install-spark install-yarn ## a heap that borrows, against fixed ones; needs root (ONLY=cost or jobs)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_SCALE=$(TPCH_SCALE) \

@@ -178,6 +178,9 @@ $(SPARK_PARTS:%=spark-lane-b-%): spark-lane-b-%:
 spark-doctests: build venv-tools install-spark $(TOOLS)/gotestsum ## compare PySpark's doctests with stock Spark (ONLY=mode/module, SPARK_VERSION=x)
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(call spark_gotest,-run '^TestStandalone_SameDoctests$$/$(ONLY)')
 
+spark-comet: build ## PySpark's doctests with --accelerator comet (ONLY=functions or dataframe)
+	@HEARTH_E2E_SPARK=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestComet_SameDoctests$$/$(ONLY)'
+
 # ONLY is a subtest such as rpc or examples/wordcount.
 # Spark's machine learning examples need NumPy. The oldest release runs only the probe.
 spark-compat: build install-spark ## compare a probe and Spark's examples with Standalone (ONLY=subtest)

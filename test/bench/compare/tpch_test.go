@@ -24,13 +24,11 @@ import (
 
 const tpchQueries = 22
 
-// Runs TPC-H with no settings, against Standalone tuned by hand and against Comet. It fails if results differ, and
-// reports missed targets without failing.
+// Runs TPC-H with no settings, against Standalone tuned by hand. It fails if results differ.
 func TestTPCH_Benchmark(t *testing.T) {
 	s, r := e2e.StandaloneInstall(t), bench.NewReport("tpch")
 	job := []string{e2e.SparkTestdata(t, "tpch.py"), tpchData(t)}
 	t.Run("standalone", func(t *testing.T) { compareWithTuned(t, r, s, job) })
-	t.Run("comet", func(t *testing.T) { compareWithComet(t, r, job) })
 	r.Note("Scale %s; one worker that offers the whole machine; %s.", tpchScale(), e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
@@ -48,43 +46,55 @@ type route struct {
 	results   []string
 }
 
-func (r *route) measure(t *testing.T, job []string) {
+func (r *route) measure(t *testing.T, job, queries []string) {
 	began := time.Now()
-	p := r.submit(withAllQueries(job))
-	r.results = awaitQueries(t, r.name, p)
+	p := r.submit(slices.Concat(job, queries))
+	r.results = awaitQueries(t, r.name, p, queries)
 	wall := time.Since(began)
 	cpu := p.Cmd.ProcessState.UserTime() + p.Cmd.ProcessState.SystemTime() + r.clusterCPU(p)
 	r.wall, r.cpu = append(r.wall, wall.Seconds()), append(r.cpu, cpu.Seconds())
 	t.Logf("%s: %s, and %s of CPU time; %s", r.name, wall, cpu, e2e.DescribeMachine())
 }
 
-// compareWithTuned times the queries from submission to exit. The routes take turns.
-func compareWithTuned(t *testing.T, r *bench.Report, s e2e.SparkInstall, job []string) {
-	size := wholeMachine(t)
-	tuning := []string{
+// takeTurns times the queries from submission to exit on each route, and compares the results with the first route's.
+func takeTurns(t *testing.T, r *bench.Report, job, queries []string, routes ...*route) {
+	order := slices.Clone(routes)
+	for range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
+		for _, route := range order {
+			route.measure(t, job, queries)
+		}
+		for _, route := range routes {
+			if diff := gocmp.Diff(routes[0].results, route.results); diff != "" || len(route.results) != len(queries) {
+				t.Errorf("%s: got %d results, want %d equal ones (-want +got):\n%s", route.name, len(route.results), len(queries), diff)
+			}
+		}
+		slices.Reverse(order) // slow drift affects all equally
+	}
+	for _, route := range routes {
+		r.Figure("submission to exit, "+route.name, "s", route.wall)
+		r.Figure("CPU time of driver and executors, "+route.name, "s", route.cpu)
+	}
+}
+
+// tunedStandalone returns the options of somebody who has tuned Standalone by hand.
+func tunedStandalone(size e2e.Size) []string {
+	return []string{
 		"--driver-memory", "2g", "--executor-memory", fmt.Sprint(2*size.Cores, "g"),
 		"-c", fmt.Sprint("spark.sql.shuffle.partitions=", 2*size.Cores),
 	}
+}
+
+func compareWithTuned(t *testing.T, r *bench.Report, s e2e.SparkInstall, job []string) {
+	size := wholeMachine(t)
+	tuning := tunedStandalone(size)
 	cluster, client := hearthRoutes(t, s, size)
 	tuned := standaloneRoute(t, s, size, tuning)
-	order := []*route{cluster, tuned, client}
-	for _, route := range order { // warms up the daemons and the page cache
+	for _, route := range []*route{cluster, tuned, client} { // warms up the daemons and the page cache
 		p := route.submit(slices.Concat(job, []string{"6"}))
 		p.Succeed(t)
 		route.clusterCPU(p)
 	}
-	for range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
-		for _, route := range order {
-			route.measure(t, job)
-		}
-		wantSameResults(t, cluster.results, tuned.results)
-		wantSameResults(t, client.results, tuned.results)
-		slices.Reverse(order) // slow drift affects all equally
-	}
-	for _, route := range order {
-		r.Figure("submission to exit, "+route.name, "s", route.wall)
-		r.Figure("CPU time of driver and executors, "+route.name, "s", route.cpu)
-	}
+	takeTurns(t, r, job, allQueries(), tuned, cluster, client)
 	for _, route := range []*route{client, cluster} {
 		r.Figure(route.name+" / "+tuned.name, "ratio", bench.Pairs{A: route.wall, B: tuned.wall}.Ratios())
 	}
@@ -95,20 +105,25 @@ func compareWithTuned(t *testing.T, r *bench.Report, s e2e.SparkInstall, job []s
 func hearthRoutes(t *testing.T, s e2e.SparkInstall, size e2e.Size) (cluster, client *route) {
 	c := e2e.NewSparkCluster(t, size, s)
 	awaitClassSharing(t, c)
-	cluster = &route{
-		name:   "hearth spark submit",
-		submit: func(args []string) *e2e.LoggedProcess { return submitAndFollow(t, c, args) },
-		clusterCPU: func(p *e2e.LoggedProcess) time.Duration {
-			driver := c.Driver(t, p.AwaitLog(t, `driver-\d+-\d+`)[0])
-			return time.Duration(driver.Attempts[0].CPUMs)*time.Millisecond + executorCPU(t, c, p)
-		},
-	}
+	cluster = clusterRoute(t, c, "hearth spark submit")
 	client = &route{
 		name:       "spark-submit",
 		submit:     func(args []string) *e2e.LoggedProcess { return sparkSubmit(t, s, e2e.SparkURL(c.Masters...), args) },
 		clusterCPU: func(p *e2e.LoggedProcess) time.Duration { return executorCPU(t, c, p) },
 	}
 	return cluster, client
+}
+
+// clusterRoute submits with hearth spark submit and the given flags.
+func clusterRoute(t *testing.T, c *e2e.Cluster, name string, flags ...string) *route {
+	return &route{
+		name:   name,
+		submit: func(args []string) *e2e.LoggedProcess { return submitAndFollow(t, c, slices.Concat(flags, args)) },
+		clusterCPU: func(p *e2e.LoggedProcess) time.Duration {
+			driver := c.Driver(t, p.AwaitLog(t, `driver-\d+-\d+`)[0])
+			return time.Duration(driver.Attempts[0].CPUMs)*time.Millisecond + executorCPU(t, c, p)
+		},
+	}
 }
 
 func standaloneRoute(t *testing.T, s e2e.SparkInstall, size e2e.Size, tuning []string) *route {
@@ -137,34 +152,6 @@ func childrenCPU(t *testing.T, pid int) time.Duration {
 	return time.Duration(user+system) * tick
 }
 
-// compareWithComet runs the queries on two clusters, one with the installation of Comet's guide. They run
-// concurrently, so that they see the same load.
-func compareWithComet(t *testing.T, r *bench.Report, job []string) {
-	e2e.RunInstaller(t, "tools/install-spark.sh", e2e.CometSpark)
-	plain := e2e.FindSpark(t, e2e.CometSpark)
-	comet := plain
-	comet.Home = t.TempDir() + "/spark"
-	e2e.RunTool(t, "", "cp", "-rs", plain.Home, comet.Home)
-	e2e.CopyInto(t, comet.Home+"/jars", e2e.CometJar(t))
-	properties := e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/comet.md"), "## Install it", "properties")[0]
-	e2e.RunTool(t, properties, "install", "-D", "-m", "644", "/dev/stdin", comet.Home+"/conf/spark-defaults.conf")
-
-	size := wholeMachine(t)
-	clusters := []*e2e.Cluster{e2e.NewSparkCluster(t, size, comet), e2e.NewSparkCluster(t, size, plain)}
-	var cpu bench.Pairs
-	for range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
-		with := submitAndFollow(t, clusters[0], withAllQueries(job))
-		without := submitAndFollow(t, clusters[1], withAllQueries(job))
-		wantSameResults(t, awaitQueries(t, "comet", with), awaitQueries(t, "spark", without))
-		cpu.A = append(cpu.A, executorCPU(t, clusters[0], with).Seconds())
-		cpu.B = append(cpu.B, executorCPU(t, clusters[1], without).Seconds())
-	}
-	r.Figure("executors' CPU time, comet", "s", cpu.A)
-	r.Figure("executors' CPU time, spark", "s", cpu.B)
-	r.RatioAtMost("executors' CPU time, comet / spark", cpu, 0.5)
-	r.Note("Comet runs on Spark %s, without class sharing.", e2e.CometSpark)
-}
-
 func applicationOf(t *testing.T, submission *e2e.LoggedProcess) model.JobID {
 	return model.JobID(submission.AwaitLog(t, `(?m)^application (\S+)\n`)[1])
 }
@@ -184,20 +171,19 @@ func submitAndFollow(t *testing.T, c *e2e.Cluster, args []string) *e2e.LoggedPro
 	return e2e.StartLogged(t, "job", c.Env(c.MasterList), append([]string{e2e.Binary, "spark", "submit", "--follow"}, args...)...)
 }
 
-func withAllQueries(job []string) []string {
-	args := slices.Clone(job)
+func allQueries() (names []string) {
 	for n := range tpchQueries {
-		args = append(args, strconv.Itoa(n+1))
+		names = append(names, strconv.Itoa(n+1))
 	}
-	return args
+	return names
 }
 
-var queryResult = regexp.MustCompile(`(query \d+: \d+ rows, digest \w+), (\S+) s`)
+var queryResult = regexp.MustCompile(`(query \w+: \d+ rows, digest \w+), (\S+) s`)
 
 // awaitQueries waits for tpch.py to exit, and returns the result of each query.
-func awaitQueries(t *testing.T, name string, p *e2e.LoggedProcess) (results []string) {
-	for n := range tpchQueries { // each gets its own timeout
-		p.AwaitLog(t, fmt.Sprintf("query %d: ", n+1))
+func awaitQueries(t *testing.T, name string, p *e2e.LoggedProcess, queries []string) (results []string) {
+	for _, query := range queries { // each gets its own timeout
+		p.AwaitLog(t, "query "+query+": ")
 	}
 	var times []string
 	for _, match := range queryResult.FindAllStringSubmatch(p.Succeed(t), -1) {
@@ -205,12 +191,6 @@ func awaitQueries(t *testing.T, name string, p *e2e.LoggedProcess) (results []st
 	}
 	t.Logf("%s: seconds per query: %s", name, times)
 	return results
-}
-
-func wantSameResults(t *testing.T, got, want []string) {
-	if diff := gocmp.Diff(want, got); diff != "" || len(got) != tpchQueries {
-		t.Errorf("got %d results, want %d equal ones (-want +got):\n%s", len(got), tpchQueries, diff)
-	}
 }
 
 func tpchScale() string { return cmp.Or(os.Getenv("HEARTH_BENCH_SCALE"), "1") }

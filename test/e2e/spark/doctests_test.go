@@ -125,17 +125,22 @@ func startDoctestJob(t *testing.T, s e2e.SparkInstall, u e2e.DevUser, stockSpark
 	if stockSpark {
 		conf["spark.executorEnv.HEARTH_STOCK_SPARK"] = "true"
 	}
-	submit := []string{e2e.Binary, "spark", "submit", "--follow"}
-	for key, value := range conf {
-		submit = append(submit, "--conf", key+"="+value)
-	}
-	d := s.StartSnippets(t, func(script ...string) *e2e.LoggedProcess {
-		return e2e.StartLogged(t, "the job on Hearth", u.Env, append(submit, script...)...)
-	})
+	d := startSnippetJob(t, s, u, conf)
 	// Otherwise two modes could test the same thing.
 	const hasPlugin = `"HearthPlugin" in SparkContext.getOrCreate().getConf().get("spark.plugins.defaultList", "")`
 	d.Want(t, hasPlugin, fmt.Sprint(!stockSpark))
 	return d
+}
+
+func startSnippetJob(t *testing.T, s e2e.SparkInstall, u e2e.DevUser, conf e2e.SparkConf) *e2e.SparkDriver {
+	t.Helper()
+	submit := []string{e2e.Binary, "spark", "submit", "--follow"}
+	for key, value := range conf {
+		submit = append(submit, "--conf", key+"="+value)
+	}
+	return s.StartSnippets(t, func(script ...string) *e2e.LoggedProcess {
+		return e2e.StartLogged(t, "the job on Hearth", u.Env, append(submit, script...)...)
+	})
 }
 
 // startDoctestClients returns a client of Spark's own Connect server, and one that has called hearth_spark.connect.

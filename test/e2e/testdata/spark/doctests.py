@@ -18,6 +18,8 @@ def modules_of(subject):
         return [importlib.import_module("pyspark").RDD.__module__]
     if subject == "dataframe":  # both kinds of DataFrame inherit their docstrings
         return ["pyspark.sql.dataframe"]
+    if subject == "functions":
+        return ["pyspark.sql.functions.builtin"]
     package = "pyspark.sql.connect." if is_remote() else "pyspark.sql."
     if subject == "streaming":
         return [package + "streaming.readwriter", package + "streaming.query"]
