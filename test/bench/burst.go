@@ -26,7 +26,7 @@ const (
 	burstLimit = 30 * time.Second
 	// burstRest separates the bursts.
 	burstRest = 3 * time.Second
-	// burstOverBaseline is the least rate of the largest burst, relative to that of the first.
+	// burstOverBaseline is the masters' least capacity in the largest burst, relative to that in the first.
 	burstOverBaseline = 0.7
 )
 
@@ -52,6 +52,7 @@ func Burst(ctx context.Context, cfg BurstConfig) (*Report, error) {
 	}
 	cfg.packaged, cfg.wrapper = cfg.Secure, []string{"taskset", "-c", cfg.MastersCPU}
 	b := &burst{cfg: cfg, report: NewReport("burst"), rates: map[int][]float64{}}
+	b.capacities = map[int][]float64{}
 	for range cfg.Pairs {
 		if err := b.onNewCluster(ctx, b.bursts); err != nil {
 			return nil, err
@@ -60,9 +61,10 @@ func Burst(ctx context.Context, cfg BurstConfig) (*Report, error) {
 	largest := cfg.Clients[len(cfg.Clients)-1]
 	for _, n := range cfg.Clients {
 		b.report.Figure(fmt.Sprintf("submissions, %d clients", n), "/s", b.rates[n])
+		b.report.Figure(fmt.Sprintf("submissions per CPU-second of the masters, %d clients", n), "/s", b.capacities[n])
 	}
-	ratio := Pairs{A: b.rates[largest], B: b.rates[cfg.Clients[0]]}.Ratio()
-	b.report.AtLeast(fmt.Sprintf("rate of %d clients / %d clients", largest, cfg.Clients[0]), ratio, burstOverBaseline)
+	ratio := Pairs{A: b.capacities[largest], B: b.capacities[cfg.Clients[0]]}.Ratio()
+	b.report.AtLeast(fmt.Sprintf("masters' rate, %d clients / %d clients", largest, cfg.Clients[0]), ratio, burstOverBaseline)
 	b.report.AtMost("submissions not acknowledged", float64(b.lost), 0)
 	if cfg.Flood > 0 {
 		if err := b.onNewCluster(ctx, b.floods); err != nil {
@@ -80,11 +82,14 @@ func Burst(ctx context.Context, cfg BurstConfig) (*Report, error) {
 
 // burst is the state of the burst benchmark.
 type burst struct {
-	cfg       BurstConfig
-	report    *Report
-	rates     map[int][]float64 // acknowledged submissions per second, by the size of the burst
-	lost      int
-	elections uint64
+	cfg    BurstConfig
+	report *Report
+	rates  map[int][]float64 // acknowledged submissions per second, by the size of the burst
+	// capacities are like rates, but per second of the masters' CPU time. The clients need more CPU time than the
+	// leader, so the rate alone would measure them.
+	capacities map[int][]float64
+	lost       int
+	elections  uint64
 
 	cluster *cluster
 	tls     *tls.Config    // of the current cluster's clients; nil without TLS
@@ -189,7 +194,13 @@ func (b *burst) bursts(ctx context.Context) error {
 		if err := retry.Sleep(ctx, burstRest); err != nil {
 			return err
 		}
-		b.rates[n] = append(b.rates[n], b.oneBurst(ctx, n))
+		burst := func(ctx context.Context) (float64, error) { return b.oneBurst(ctx, n), nil }
+		rate, mastersMs, err := daemonsDuring(ctx, burst, b.cluster.procs...)
+		if err != nil {
+			return err
+		}
+		b.rates[n] = append(b.rates[n], rate)
+		b.capacities[n] = append(b.capacities[n], float64(n)*1000/mastersMs)
 	}
 	return nil
 }

@@ -34,6 +34,7 @@ const (
 	widthCores            = 2
 	shortQueue, longQueue = 100, 2400
 	killsPerRun           = 3
+	manyKills             = 40
 )
 
 // WidthConfig configures Width.
@@ -201,42 +202,48 @@ func (w *width) queue(ctx context.Context) error {
 	if _, err := w.client.SubmitJob(ctx, blocker); err != nil {
 		return err
 	}
-	var status, kill Pairs
-	var err error
-	status.B, kill.B, err = w.growQueue(ctx, shortQueue)
+	before, err := w.growQueue(ctx, shortQueue)
 	if err != nil {
 		return err
 	}
-	status.A, kill.A, err = w.growQueue(ctx, longQueue-shortQueue)
+	after, err := w.growQueue(ctx, longQueue-shortQueue)
 	if err != nil {
 		return err
 	}
 	long, short := fmt.Sprintf(", %d waiting", longQueue), fmt.Sprintf(", %d waiting", shortQueue)
-	w.record("status"+long, "status"+short, status, statusOverShortQueue)
-	w.record("kill"+long, "kill"+short, kill, killOverShortQueue)
-	w.report.Note("The times of status and kill are the leader's. Each kill is a command that names one waiting job.")
+	w.record("status"+long, "status"+short, Pairs{A: after.status, B: before.status}, statusOverShortQueue)
+	w.record("kill"+long, "kill"+short, Pairs{A: after.kill, B: before.kill}, killOverShortQueue)
+	many := fmt.Sprint("kill of ", manyKills)
+	w.record(many+long, many+short, Pairs{A: after.killMany, B: before.killMany}, killOverShortQueue)
+	w.report.Note("The times of status and kill are the leader's. Each kill is one command that names waiting jobs.")
 	return nil
 }
 
-// growQueue adds n waiting jobs, and then measures the leader's CPU time for a status and for killing a job.
-func (w *width) growQueue(ctx context.Context, n int) (status, kill []float64, err error) {
+// queueCosts are the leader's CPU times for a command, in milliseconds.
+type queueCosts struct{ status, kill, killMany []float64 }
+
+// growQueue adds n waiting jobs, and then measures the leader's CPU time for a status and for killing jobs.
+func (w *width) growQueue(ctx context.Context, n int) (costs queueCosts, err error) {
 	if _, err := w.submitWaiting(ctx, n); err != nil {
-		return nil, nil, err
+		return costs, err
 	}
 	leader := w.cluster.procs[w.leader]
 	for range w.cfg.Pairs {
-		ids, err := w.submitWaiting(ctx, killsPerRun)
+		ids, err := w.submitWaiting(ctx, killsPerRun+manyKills)
 		if err != nil {
-			return nil, nil, err
+			return costs, err
 		}
+		ids, many := ids[:killsPerRun], ids[killsPerRun:]
+		_, manyMs, manyErr := daemonsDuring(ctx, w.cpuOf(`"$0" kill "$@"`, many...), leader)
 		_, killMs, killErr := daemonsDuring(ctx, w.cpuOf(`for id; do "$0" kill "$id"; done`, ids...), leader)
 		_, statusMs, err := daemonsDuring(ctx, w.cpuOf(`"$0" status`), leader)
-		if err := errors.Join(killErr, err); err != nil {
-			return nil, nil, err
+		if err := errors.Join(manyErr, killErr, err); err != nil {
+			return costs, err
 		}
-		status, kill = append(status, statusMs), append(kill, killMs/killsPerRun)
+		costs.status, costs.kill = append(costs.status, statusMs), append(costs.kill, killMs/killsPerRun)
+		costs.killMany = append(costs.killMany, manyMs)
 	}
-	return status, kill, nil
+	return costs, nil
 }
 
 // submitWaiting submits jobs that fit the worker once it is free.

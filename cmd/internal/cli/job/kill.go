@@ -119,8 +119,9 @@ type killer struct {
 // hintWait follows the list of what is stopping.
 const hintWait = "; hearth kill --wait waits for the exit"
 
-// manyIDs is the number of arguments from which a list of the active jobs is cheaper than a lookup of each.
-const manyIDs = 20
+// manyIDs is the number of arguments from which a list of the active jobs replaces a lookup of each. The list saves
+// round trips, but its cost to the master grows with the queue, whereas that of a lookup does not.
+const manyIDs = 100
 
 // maxNamedKills is the number of killed jobs that the output names. It counts the rest.
 const maxNamedKills = 100
