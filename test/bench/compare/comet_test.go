@@ -32,7 +32,7 @@ func TestComet_Benchmark(t *testing.T) {
 		}
 		comet, tuned, peer := withComet(), standaloneRoute(t, s, size, tunedStandalone(size)), standaloneRoute(t, s, size, byHand)
 		peer.name = "tuned standalone with comet"
-		takeTurns(t, r, []string{program, tpchData(t)}, allQueries(), tuned, comet, peer)
+		compareRoutes(t, r, []string{program, tpchData(t)}, allQueries(), tuned, comet, peer)
 		r.RatioAtMost("TPC-H, comet / "+tuned.name, bench.Pairs{A: comet.wall, B: tuned.wall}, 0.5)
 		r.RatioAtMost("TPC-H, comet / "+peer.name, bench.Pairs{A: comet.wall, B: peer.wall}, 0.9)
 	})
@@ -43,12 +43,12 @@ func TestComet_Benchmark(t *testing.T) {
 			queries = append(queries, strings.TrimSuffix(filepath.Base(file)[1:], ".sql"))
 		}
 		comet, plain := withComet(), clusterRoute(t, c, "without the flag")
-		takeTurns(t, r, []string{program, data}, queries, plain, comet)
+		compareRoutes(t, r, []string{program, data}, queries, plain, comet)
 		r.RatioAtMost("TPC-DS, comet / "+plain.name, bench.Pairs{A: comet.wall, B: plain.wall}, 0.7)
 	})
 	t.Run("sales", func(t *testing.T) {
 		comet, plain := withComet(), clusterRoute(t, c, "without the flag")
-		takeTurns(t, r, []string{announced(t, e2e.RepoPath("examples/spark/sales.py"))}, nil, plain, comet)
+		compareRoutes(t, r, []string{announced(t, e2e.RepoPath("examples/spark/sales.py"))}, nil, plain, comet)
 		r.RatioAtMost("sales.py, comet / "+plain.name, bench.Pairs{A: comet.wall, B: plain.wall}, 1.2)
 	})
 	r.Note("Spark %s; scale %s; one worker that offers the whole machine; %s.", s.Version, tpchScale(), e2e.DescribeMachine())

@@ -56,8 +56,8 @@ func (r *route) measure(t *testing.T, job, queries []string) {
 	t.Logf("%s: %s, and %s of CPU time; %s", r.name, wall, cpu, e2e.DescribeMachine())
 }
 
-// takeTurns times the queries from submission to exit on each route, and compares the results with the first route's.
-func takeTurns(t *testing.T, r *bench.Report, job, queries []string, routes ...*route) {
+// compareRoutes times the queries from submission to exit on each route, and compares the results with the first route's.
+func compareRoutes(t *testing.T, r *bench.Report, job, queries []string, routes ...*route) {
 	order := slices.Clone(routes)
 	for range e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1) {
 		for _, route := range order {
@@ -94,7 +94,7 @@ func compareWithTuned(t *testing.T, r *bench.Report, s e2e.SparkInstall, job []s
 		p.Succeed(t)
 		route.clusterCPU(p)
 	}
-	takeTurns(t, r, job, allQueries(), tuned, cluster, client)
+	compareRoutes(t, r, job, allQueries(), tuned, cluster, client)
 	for _, route := range []*route{client, cluster} {
 		r.Figure(route.name+" / "+tuned.name, "ratio", bench.Pairs{A: route.wall, B: tuned.wall}.Ratios())
 	}
