@@ -126,6 +126,8 @@ func printJob(w io.Writer, v api.JobView, doing string) error {
 	printUsed(w, v.Used, v.Allocated)
 	printAccounting(w, v)
 	printCounts(w, v)
+	_, accelerator := comet.CutNote(v.Sizing)
+	field(w, "accelerator", accelerator)
 	printOptions(w, v)
 	if cmdutil.IsWide(w) {
 		printDetails(w, v)
@@ -275,9 +277,8 @@ func printDetails(w io.Writer, v api.JobView) {
 		field(w, "memory", v.Overhead.Explain(v.MemoryMiB))
 		field(w, "max cores", unlessZero(v.CoresMax))
 	}
-	size, accelerator := comet.CutNote(v.Sizing)
+	size, _ := comet.CutNote(v.Sizing)
 	field(w, "size", size)
-	field(w, "accelerator", accelerator)
 	field(w, "requires", strings.Join(assignments(v.Require), ", "))
 	field(w, "prefers", strings.Join(assignments(v.Prefer), ", "))
 }
