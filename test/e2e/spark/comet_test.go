@@ -73,6 +73,20 @@ func TestSparkTools_Comet(t *testing.T) {
 		g.wantOutput(t, `login=~/.config/hearth/login
 			export GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=$login/ca.pem SPARK_REMOTE="sc://hearth.example.org:15002/;token=$(<$login/token)"
 			`+python+" check.py", cometOutput)
+	})
+	// Both stream a result of unknown size, and collect a small one.
+	orders := "parquet.`" + r.shared + "/orders`"
+	pairs := fmt.Sprintf("SELECT a.amount * 1000 + b.amount AS n FROM %s a JOIN %[1]s b USING (shop) ORDER BY n", orders)
+	statements := []string{"EXPLAIN " + pairs, pairs + " DESC LIMIT 2", pairs + " OFFSET 333330"}
+	t.Run("hearth sql", func(t *testing.T) {
+		g.wantOutput(t, "hearth sql -o csv -e '"+strings.Join(statements, "; ")+"'",
+			`(?s)CometNativeScan.*n\n999999\n999996\n.*n\n999990\n999993\n999996\n999999\n`)
+	})
+	t.Run("BI tool", func(t *testing.T) {
+		client := e2e.PythonEnv(t, "superset") + "/bin/python " + r.share(t, e2e.SparkTestdata(t, "pyhive_queries.py"))
+		g.wantOutput(t, `login=~/.config/hearth/login; url=$(hearth login --show | sed -n 's/^ *SQLAlchemy: *//p')
+			SSL_CERT_FILE=$login/ca.pem `+client+` "${url/TOKEN/$(<$login/token)}" '`+strings.Join(statements, "' '")+"' '#"+pairs+"'",
+			`(?s)Comet.*\[\(999999,\), \(999996,\)\]\n\[\(999990,\), .*333334 rows, the last \(999999,\)`)
 		r.operate(t, "spark", "connect", "stop")
 	})
 	t.Run("refusals", func(t *testing.T) {

@@ -44,7 +44,9 @@ wide = keys.selectExpr("amount * 1000 + col AS key", "repeat(string(amount % 10)
 spark.conf.set("spark.sql.autoBroadcastJoinThreshold", "-1")
 joined = wide.alias("a").join(wide.alias("b"), "key").selectExpr("count_if(a.text = b.text)")
 rows, plan = run(joined)
-assert rows == [(1000 * 1000,)] and "Join" in plan and "CometExchange" in plan, (rows, plan)
+assert rows == [(1000 * 1000,)] and "CometSortMergeJoin" in plan, (rows, plan)
+rows, plan = run(numbers.alias("a").join(numbers.alias("b"), "amount").selectExpr("count(*)"))
+assert rows == [(1000,)] and "CometHashJoin" in plan, (rows, plan)
 print("ok: large join", flush=True)
 
 # The shuffle files of a paused executor stay readable.
