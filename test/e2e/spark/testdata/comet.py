@@ -22,6 +22,8 @@ def totals(path):
 
 rows, plan = run(totals(sys.argv[1]))
 assert rows == TOTALS and "CometNativeScan" in plan and "CometExchange" in plan, (rows, plan)
+_, plan = run(spark.read.option("datetimeRebaseMode", "LEGACY").parquet(sys.argv[1]))
+assert "CometNativeScan" not in plan, plan
 print("ok: shared files", flush=True)
 
 # Only Hadoop finds the driver's directory from another host.
