@@ -22,12 +22,3 @@ func CometMirror(t *testing.T) string {
 	t.Helper()
 	return Key("spark.maven_repository", "file://"+RunInstaller(t, "tools/install-jars.sh"))
 }
-
-// CometByHand returns the properties that Comet's installation guide recommends, apart from the class path.
-func CometByHand() SparkConf {
-	return SparkConf{
-		"spark.plugins":                comet.Plugin,
-		"spark.shuffle.manager":        "org.apache.spark.sql.comet.execution.shuffle.CometShuffleManager",
-		"spark.memory.offHeap.enabled": "true", "spark.memory.offHeap.size": "4g",
-	}
-}

@@ -3,6 +3,7 @@
 package compare
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +15,7 @@ import (
 )
 
 // Runs SQL with --accelerator comet and no other setting. It fails if results differ from plain Spark's, and reports
-// missed targets without failing. Nothing may be tuned on TPC-DS.
+// missed targets without failing. Nothing may be tuned on TPC-DS, whose query 90 divides by zero at scale 0.1.
 func TestComet_Benchmark(t *testing.T) {
 	e2e.RunInstaller(t, "tools/install-spark.sh", e2e.CometSpark)
 	s, r, size := e2e.FindSpark(t, e2e.CometSpark), bench.NewReport("comet"), wholeMachine(t)
@@ -24,12 +25,7 @@ func TestComet_Benchmark(t *testing.T) {
 	awaitCometCache(t, c, withComet())
 
 	t.Run("tpch", func(t *testing.T) {
-		byHand := slices.Concat(tunedStandalone(size), []string{
-			"--driver-class-path", e2e.CometJar(t), "-c", "spark.executor.extraClassPath=" + e2e.CometJar(t),
-		})
-		for name, value := range e2e.CometByHand() {
-			byHand = append(byHand, "-c", name+"="+value)
-		}
+		byHand := slices.Concat(tunedStandalone(size), cometByHand(t, size))
 		comet, tuned, peer := withComet(), standaloneRoute(t, s, size, tunedStandalone(size)), standaloneRoute(t, s, size, byHand)
 		peer.name = "tuned standalone with comet"
 		compareRoutes(t, r, []string{program, tpchData(t)}, allQueries(), tuned, comet, peer)
@@ -54,6 +50,18 @@ func TestComet_Benchmark(t *testing.T) {
 	r.Note("Spark %s; scale %s; one worker that offers the whole machine; %s.", s.Version, tpchScale(), e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// cometByHand returns the options from Comet's guides to installation and tuning. Hash joins get Hearth's limit.
+func cometByHand(t *testing.T, size e2e.Size) []string {
+	const hashJoins = "spark.comet.exec.forceShuffledHashJoin"
+	return []string{
+		"--driver-class-path", e2e.CometJar(t), "-c", "spark.executor.extraClassPath=" + e2e.CometJar(t),
+		"-c", "spark.plugins=org.apache.spark.CometPlugin",
+		"-c", "spark.shuffle.manager=org.apache.spark.sql.comet.execution.shuffle.CometShuffleManager",
+		"-c", "spark.memory.offHeap.enabled=true", "-c", fmt.Sprint("spark.memory.offHeap.size=", 2*size.Cores, "g"),
+		"-c", hashJoins + "=true", "-c", hashJoins + ".maxBuildSize=256m",
 	}
 }
 
