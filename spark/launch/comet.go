@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/wire"
 )
@@ -28,14 +27,14 @@ const (
 // WantsComet reports whether a process should get Comet's files.
 func WantsComet(spec *wire.LaunchSpec) bool {
 	props := spec.SparkProperties
-	asked := spec.UsesSpark() && comet.ModeOf(props) != comet.Off
-	return comet.OutcomeOf(spec.Spark).Version != "" || (asked && props[comet.ReasonProperty] == "")
+	asked := spec.UsesSpark() && comet.ModeOf(props) != comet.Off && props[comet.ReasonProperty] == ""
+	return asked || comet.OutcomeOf(spec.Spark).Version != ""
 }
 
 // WhyNoComet returns why the installation cannot run the pinned Comet on this host, or "".
 func (in *Installation) WhyNoComet() string {
 	switch {
-	case release.Series(in.Version) != comet.Series:
+	case !strings.HasPrefix(in.Version, comet.Series+"."):
 		return fmt.Sprintf("Comet needs Spark %s, and the job runs on Spark %s", comet.Series, in.Version)
 	case !comet.SupportsCPU():
 		return "the worker's CPU is too old for Comet"

@@ -72,7 +72,7 @@ func TestComet_KeepsTheClassCache(t *testing.T) {
 		if !slices.Contains(p.Argv, "-XX:SharedArchiveFile="+want.cache) || !strings.HasPrefix(classPath, want.start) || strings.Count(classPath, jar) != 1 {
 			t.Errorf("got %q, want %+v and Comet's jar once", p.Argv, want)
 		}
-		diff(t, "the library path", p.Env["LD_LIBRARY_PATH"], "/comet")
+		diff(t, "the library path", p.Env["LD_LIBRARY_PATH"], "/comet:/worker")
 	}
 }
 

@@ -38,7 +38,7 @@ func newHome(t *testing.T, files map[string]string) string {
 
 func diff(t *testing.T, what string, got, want any) {
 	t.Helper()
-	if d := cmp.Diff(want, got); d != "" {
+	if d := cmp.Diff(want, got, cmp.AllowUnexported(Installation{})); d != "" {
 		t.Errorf("%s (-want +got):\n%s", what, d)
 	}
 }

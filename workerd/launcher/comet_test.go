@@ -29,7 +29,7 @@ func TestComet_IsFetchedOnceAndOnlyOnRequest(t *testing.T) {
 	wantSource := func(mode comet.Mode, want string) {
 		t.Helper()
 		var lr wire.LaunchRequest
-		lr.Spec.Kind, lr.Spec.SparkSubmit = model.KindDriver, true
+		lr.Spec.Kind, lr.Spec.Spark = model.KindDriver, &model.SparkSpec{}
 		lr.Spec.SparkProperties = map[string]string{comet.Property: string(mode)}
 		if jar, missing := l.MissingComet(&lr); jar.URL != want || missing != (want != "") {
 			t.Errorf("%q: got %+v and %t, want the URL %q", mode, jar, missing, want)
