@@ -23,8 +23,8 @@ import scala.runtime.BoxedUnit;
  *
  * <p>The native reader opens a local path on the executor's own disk, so it would miss the files
  * that FileClient fetches from the driver. For other storage it has its own clients, which can pick
- * other credentials than Hadoop would, and whose HDFS client can crash the JVM. It also
- * ignores the settings for files with the Julian calendar, and would shift their oldest dates.
+ * other credentials than Hadoop would, and whose HDFS client can crash the JVM. It also ignores the
+ * settings for files with the Julian calendar, and would shift their oldest dates.
  */
 public final class NativeScans extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   /** Comet leaves a node with this tag to Spark, and shows the texts in its extended plans. */
