@@ -64,7 +64,8 @@ func Burst(ctx context.Context, cfg BurstConfig) (*Report, error) {
 		b.report.Figure(fmt.Sprintf("submissions per CPU-second of the masters, %d clients", n), "/s", b.capacities[n])
 	}
 	ratio := Pairs{A: b.capacities[largest], B: b.capacities[cfg.Clients[0]]}.Ratio()
-	b.report.AtLeast(fmt.Sprintf("masters' rate, %d clients / %d clients", largest, cfg.Clients[0]), ratio, burstOverBaseline)
+	name := fmt.Sprintf("masters' rate, %d clients / %d clients", largest, cfg.Clients[0])
+	b.report.AtLeast(name, ratio, burstOverBaseline)
 	b.report.AtMost("submissions not acknowledged", float64(b.lost), 0)
 	if cfg.Flood > 0 {
 		if err := b.onNewCluster(ctx, b.floods); err != nil {
