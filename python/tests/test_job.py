@@ -39,6 +39,11 @@ def test_submit_passes_its_arguments_and_shows_warnings(script, caplog):
     job.kill()
 
 
+def test_submit_names_the_accelerators(script):
+    with pytest.raises(hearth_spark.HearthError, match="must be comet or none"):
+        hearth_spark.submit(script, accelerator="other")
+
+
 def test_no_value_is_on_a_command_line(script, children):
     value = "hunter2\n\N{SNOWMAN}"
     job = hearth_spark.submit(script, [value], env={"A": value}, conf={"spark.a": value}, flags=["-eB=" + value])
