@@ -19,7 +19,9 @@ import (
 func TestComet_Benchmark(t *testing.T) {
 	e2e.RunInstaller(t, "tools/install-spark.sh", e2e.CometSpark)
 	s, r, size := e2e.FindSpark(t, e2e.CometSpark), bench.NewReport("comet"), wholeMachine(t)
-	c := e2e.NewSparkCluster(t, size, s)
+	withDriver := size
+	withDriver.Cores++ // Standalone's driver takes none of its worker's cores, so the executors are then equal
+	c := e2e.NewSparkCluster(t, withDriver, s)
 	program := e2e.SparkTestdata(t, "tpch.py")
 	withComet := func() *route { return clusterRoute(t, c, "comet", "--accelerator", "comet") }
 	awaitCometCache(t, c, withComet())
@@ -47,7 +49,7 @@ func TestComet_Benchmark(t *testing.T) {
 		compareRoutes(t, r, []string{announced(t, e2e.RepoPath("examples/spark/sales.py"))}, nil, plain, comet)
 		r.RatioAtMost("sales.py, comet / "+plain.name, bench.Pairs{A: comet.wall, B: plain.wall}, 1.2)
 	})
-	r.Note("Spark %s; scale %s; one worker that offers the whole machine; %s.", s.Version, tpchScale(), e2e.DescribeMachine())
+	r.Note("Spark %s; scale %s; one worker that offers the whole machine to executors; %s.", s.Version, tpchScale(), e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
 	}
