@@ -93,8 +93,8 @@ func (in *Installation) accelerateDriver(j *jvmSpec, asked, props map[string]str
 // accelerateExecutor gives an executor Comet's files if its driver uses Comet, and moves half of its heap's
 // allocation to Spark's off-heap pool. Comet takes its memory from that pool, and so do Spark's own SQL operators.
 //
-// -Xmx stays, so a program that needs its whole heap keeps working. The size is a JVM option and not a property of
-// the driver, because the executors of one application can differ in size.
+// -Xmx stays unless the job tunes its heap, so a program that needs its whole heap keeps working.
+// The size is a JVM option and not a property of the driver, because executors can differ in size.
 func (in *Installation) accelerateExecutor(j *jvmSpec, o *wire.LaunchRequest) error {
 	outcome := comet.OutcomeOf(o.Spec.Spark)
 	if outcome.Version == "" {
@@ -112,7 +112,7 @@ func (in *Installation) accelerateExecutor(j *jvmSpec, o *wire.LaunchRequest) er
 		return nil
 	}
 	nativeMiB := max(j.heapMiB/2, minNativeMiB)
-	j.fullHeapMiB = j.configuredHeapMiB()
+	j.fullHeapMiB, j.nativeMiB = j.configuredHeapMiB(), nativeMiB
 	j.heapMiB = max(j.heapMiB-nativeMiB, min(j.heapMiB, minHeapBesideNativeMiB))
 	j.defaults = append(slices.Clip(j.defaults),
 		"-Dspark.memory.offHeap.enabled=true", fmt.Sprintf("-Dspark.memory.offHeap.size=%dm", nativeMiB))

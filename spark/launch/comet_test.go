@@ -44,6 +44,7 @@ func TestComet_NativeMemoryComesOutOfTheHeap(t *testing.T) {
 	}{
 		"half":          {cometExecutor(8192, usesComet, needsMemory), []string{offHeap + "4096m", "-Xmx8192M", "-Xms4096M"}},
 		"a tiny heap":   {cometExecutor(576, usesComet, needsMemory), []string{offHeap + "288m", "-Xmx576M", "-Xms512M"}},
+		"a tuned heap":  {cometExecutor(8192, usesComet, needsMemory, "-XX:+UseParallelGC"), []string{offHeap + "4096m", "-Xmx4096M"}},
 		"the job's own": {cometExecutor(8192, usesComet), []string{"-Xmx8192M"}},
 		"without Comet": {cometExecutor(8192, needsMemory), []string{"-Xmx8192M"}},
 	} {

@@ -30,12 +30,19 @@ var tunesHeap = regexp.MustCompile(`-Xm([snx]|inf|axf)|-XX:\+?(` +
 	`(Max)?NewSize|NewRatio|G1(Max)?NewSizePercent|` +
 	`AggressiveHeap|AlwaysPreTouch|UseLargePages)|` + optionsFile)
 
+// setsLeastHeap matches the options with which a JVM may refuse to start under a smaller -Xmx.
+var setsLeastHeap = regexp.MustCompile(`-Xms|-XX:(Initial|Min|SoftMax)HeapSize|` + optionsFile)
+
 // heapOptions size the heap. chosen holds the options of the application and the installation. If they tune the
 // heap, it gets only its configured size.
 func (j jvmSpec) heapOptions(chosen []string) []string {
+	isTuned := slices.ContainsFunc(chosen, tunesHeap.MatchString)
+	if isTuned && !slices.ContainsFunc(chosen, setsLeastHeap.MatchString) {
+		j.fullHeapMiB -= j.nativeMiB // garbage alone can fill such a heap
+	}
 	ceilingMiB := j.heapCeilingMiB()
 	exceedsHost := j.heapLimitMiB > 0 && j.heapMiB >= j.heapLimitMiB // the JVM could not commit such an -Xms
-	if ceilingMiB <= j.heapMiB || exceedsHost || slices.ContainsFunc(chosen, tunesHeap.MatchString) {
+	if ceilingMiB <= j.heapMiB || exceedsHost || isTuned {
 		return j.fixedHeapOptions()
 	}
 	return []string{

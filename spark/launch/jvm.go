@@ -40,6 +40,8 @@ type jvmSpec struct {
 	sentFiles []string
 	// comet is set if the JVM gets the files in Paths.CometDir.
 	comet bool
+	// nativeMiB is the part of the configured heap that has moved to Comet.
+	nativeMiB int64
 }
 
 // findSentFiles sets j.sentFiles. Standalone puts no files on the class path.
