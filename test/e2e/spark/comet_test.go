@@ -63,7 +63,7 @@ func TestSparkTools_Comet(t *testing.T) {
 		const two = "--total-executor-cores 2 --executor-cores 1 --executor-memory 512m " +
 			"-c spark.scheduler.minRegisteredResourcesRatio=1 -c spark.scheduler.maxRegisteredResourcesWaitingTime=5m"
 		r.client.write(t, "/home/admin/features.py", e2e.ReadText(t, "testdata/comet.py"))
-		g.wantOutput(t, "hearth spark submit --follow --accelerator comet "+two+" features.py "+r.shared+"/orders",
+		g.wantOutput(t, "hearth spark submit --follow --accelerator comet "+two+" features.py "+r.shared+"/orders "+r.tempDir(t),
 			`(?s)ok: shared files.*ok: relative paths.*ok: refused: [^\n]*/var/tmp/totals.*ok: large join.*ok: pause`)
 		wantMatches(t, onWorkers(t, "cat /var/lib/hearth-work/app-*/*/stderr"), `-Dspark.memory.offHeap.size=256m`,
 			`and [1-9]\d* \(.*\) remote blocks`, `Successfully created connection to \S+:7337`)
@@ -117,7 +117,11 @@ func (r guideRig) offerComet(t *testing.T, s e2e.SparkInstall) {
 }
 
 // cometDifferences has the reason for each MODULE/DOCTEST that fails only with Comet.
-var cometDifferences = map[string]string{}
+var cometDifferences = map[string]string{
+	"dataframe/DataFrame.hint":               "it prints a plan",
+	"dataframe/DataFrame.join":               "it prints rows without sorting them",
+	"dataframe/DataFrame.repartitionByRange": "a row on a boundary goes to the next partition",
+}
 
 // A doctest that fails with Comet must also fail when the same session runs it without. Comet usually leaves data
 // from the program itself to Spark, so this test makes it take those too.

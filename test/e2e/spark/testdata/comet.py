@@ -1,5 +1,6 @@
-"""Checks that Hearth's features work with Comet, on executors of two hosts. usage: comet.py ORDERS"""
+"""Checks that Hearth's features work with Comet, on executors of two hosts. usage: comet.py ORDERS SHARED_DIR"""
 
+import shutil
 import sys
 import time
 
@@ -22,8 +23,12 @@ def totals(path):
 
 rows, plan = run(totals(sys.argv[1]))
 assert rows == TOTALS and "CometNativeScan" in plan and "CometExchange" in plan, (rows, plan)
-_, plan = run(spark.read.option("datetimeRebaseMode", "LEGACY").parquet(sys.argv[1]))
-assert "CometNativeScan" not in plan, plan
+for mode in ("LEGACY", "CORRECTED"):  # only a file's footer says that its calendar is the Julian one
+    spark.conf.set("spark.sql.parquet.datetimeRebaseModeInWrite", mode)
+    spark.sql("SELECT array(date'1000-01-01') AS days, 1d AS x").write.parquet(mode)
+    copy = shutil.copytree(mode, f"{sys.argv[2]}/{mode} dates")
+    rows, plan = run(spark.read.parquet(copy).selectExpr("string(days[0])", "cosh(x)"))
+    assert rows == [("1000-01-01", 1.543080634815244)] and ("CometNativeScan" in plan) == (mode != "LEGACY"), plan
 print("ok: shared files", flush=True)
 
 # Only Hadoop finds the driver's directory from another host.

@@ -37,6 +37,11 @@ public final class Comet {
     {"spark.comet.convert.parquet.enabled", "true"},
   };
 
+  /** The native versions of these expressions can round the last digit differently from Java's. */
+  private static final String INEXACT =
+      "Acos Acosh Asin Asinh Atan Atan2 Atanh Cbrt Cos Cosh Cot Csc Exp Expm1 Hypot Log Log10 Log1p"
+          + " Log2 Logarithm Pow Sec Sin Sinh Tan Tanh";
+
   private Comet() {}
 
   /** Lists Comet's plugin. Hearth's plugin must be added afterwards, so that it comes first. */
@@ -117,6 +122,9 @@ public final class Comet {
 
   private static void turnOn(SparkConf conf) {
     Arrays.stream(DEFAULTS).forEach(entry -> conf.setIfMissing(entry[0], entry[1]));
+    for (String name : INEXACT.split(" ")) {
+      conf.setIfMissing("spark.comet.expression." + name + ".enabled", "false");
+    }
     Plugins.addFirstExtension(conf, NativeScans.class);
     conf.set("spark.network.hearth.comet", VERSION);
     long maxBuildBytes = maxHashJoinBytes(conf);

@@ -10,9 +10,6 @@ import org.apache.spark.sql.catalyst.trees.TreeNodeTag;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.FileSourceScanExec;
 import org.apache.spark.sql.execution.SparkPlan;
-import org.apache.spark.sql.execution.datasources.parquet.ParquetFileFormat;
-import org.apache.spark.sql.execution.datasources.parquet.ParquetOptions;
-import org.apache.spark.sql.internal.SQLConf;
 import scala.collection.immutable.Set;
 import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
@@ -23,8 +20,8 @@ import scala.runtime.BoxedUnit;
  *
  * <p>The native reader opens a local path on the executor's own disk, so it would miss the files
  * that FileClient fetches from the driver. For other storage it has its own clients, which can pick
- * other credentials than Hadoop would, and whose HDFS client can crash the JVM. It also ignores the
- * settings for files with the Julian calendar, and would shift their oldest dates.
+ * other credentials than Hadoop would, and whose HDFS client can crash the JVM. It also misreads
+ * JulianDates.
  */
 public final class NativeScans extends AbstractFunction1<SparkSessionExtensions, BoxedUnit> {
   /** Comet leaves a node with this tag to Spark, and shows the texts in its extended plans. */
@@ -56,24 +53,15 @@ public final class NativeScans extends AbstractFunction1<SparkSessionExtensions,
   private static BoxedUnit mark(SparkPlan node) {
     if (node instanceof FileSourceScanExec) {
       FileSourceScanExec scan = (FileSourceScanExec) node;
-      boolean leaveToSpark = rebasesDates(scan);
+      boolean leaveToSpark = false;
       for (Path root : Shims.sequences().rootPaths(scan.relation().location())) {
         leaveToSpark = leaveToSpark || needsHadoop(root.toUri());
       }
-      if (leaveToSpark) {
+      if (leaveToSpark || JulianDates.mayBeIn(scan)) {
         scan.setTagValue(FALLBACK, new Set.Set1<>("Hearth leaves these files to Spark's reader"));
       }
     }
     return BoxedUnit.UNIT;
-  }
-
-  private static boolean rebasesDates(FileSourceScanExec scan) {
-    if (!(scan.relation().fileFormat() instanceof ParquetFileFormat)) {
-      return false;
-    }
-    ParquetOptions options = new ParquetOptions(scan.relation().options(), SQLConf.get());
-    return !options.datetimeRebaseModeInRead().equalsIgnoreCase("CORRECTED")
-        || !options.int96RebaseModeInRead().equalsIgnoreCase("CORRECTED");
   }
 
   private static boolean needsHadoop(URI root) {
