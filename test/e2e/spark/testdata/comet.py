@@ -22,13 +22,16 @@ def totals(path):
 
 
 rows, plan = run(totals(sys.argv[1]))
-assert rows == TOTALS and "CometNativeScan" in plan and "CometExchange" in plan, (rows, plan)
+assert rows == TOTALS, rows
+assert "CometNativeScan" in plan, plan
+assert "CometExchange" in plan, plan
 for mode in ("LEGACY", "CORRECTED"):  # only a file's footer says that its calendar is the Julian one
     spark.conf.set("spark.sql.parquet.datetimeRebaseModeInWrite", mode)
     spark.sql("SELECT array(date'1000-01-01') AS days, 1d AS x").write.parquet(mode)
     copy = shutil.copytree(mode, f"{sys.argv[2]}/{mode} dates")
     rows, plan = run(spark.read.parquet(copy).selectExpr("string(days[0])", "cosh(x)"))
-    assert rows == [("1000-01-01", 1.543080634815244)] and ("CometNativeScan" in plan) == (mode != "LEGACY"), plan
+    assert rows == [("1000-01-01", 1.543080634815244)], rows
+    assert ("CometNativeScan" in plan) == (mode != "LEGACY"), plan
 print("ok: shared files", flush=True)
 
 # Only Hadoop finds the driver's directory from another host.
@@ -36,7 +39,9 @@ spark.read.parquet(sys.argv[1]).repartition(4).write.parquet("copy")
 for adaptive in ("false", "true"):
     spark.conf.set("spark.sql.adaptive.enabled", adaptive)
     rows, plan = run(totals("copy"))
-    assert rows == TOTALS and "CometNativeScan" not in plan and "CometHashAggregate" in plan, (rows, plan)
+    assert rows == TOTALS, rows
+    assert "CometNativeScan" not in plan, plan
+    assert "CometHashAggregate" in plan, plan
 print("ok: relative paths", flush=True)
 
 try:
@@ -51,9 +56,11 @@ wide = keys.selectExpr("amount * 1000 + col AS key", "repeat(string(amount % 10)
 spark.conf.set("spark.sql.autoBroadcastJoinThreshold", "-1")
 joined = wide.alias("a").join(wide.alias("b"), "key").selectExpr("count_if(a.text = b.text)")
 rows, plan = run(joined)
-assert rows == [(1000 * 1000,)] and "CometSortMergeJoin" in plan, (rows, plan)
+assert rows == [(1000 * 1000,)], rows
+assert "CometSortMergeJoin" in plan, plan
 rows, plan = run(numbers.alias("a").join(numbers.alias("b"), "amount").selectExpr("count(*)"))
-assert rows == [(1000,)] and "CometHashJoin" in plan, (rows, plan)
+assert rows == [(1000,)], rows
+assert "CometHashJoin" in plan, plan
 print("ok: large join", flush=True)
 
 # The shuffle files of a paused executor stay readable.
