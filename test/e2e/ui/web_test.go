@@ -106,8 +106,8 @@ func showsFields(t *testing.T, page string, view any) {
 	v := reflect.ValueOf(view)
 	for i := range v.NumField() {
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
-		if v.Field(i).Type() == reflect.TypeFor[[]api.ExecutorView]() {
-			continue // attempts and executors have their own tables
+		if v.Field(i).Type() == reflect.TypeFor[[]api.ExecutorView]() || name == "streams" {
+			continue // attempts, executors and streaming queries have their own tables
 		}
 		data, err := json.Marshal(v.Field(i).Interface())
 		if err != nil {
