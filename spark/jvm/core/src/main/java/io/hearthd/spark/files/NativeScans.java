@@ -10,6 +10,7 @@ import org.apache.spark.sql.catalyst.trees.TreeNodeTag;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.FileSourceScanExec;
 import org.apache.spark.sql.execution.SparkPlan;
+import scala.Option;
 import scala.collection.immutable.Set;
 import scala.runtime.AbstractFunction1;
 import scala.runtime.BoxedUnit;
@@ -58,7 +59,8 @@ public final class NativeScans extends AbstractFunction1<SparkSessionExtensions,
         leaveToSpark = leaveToSpark || needsHadoop(root.toUri());
       }
       if (leaveToSpark || JulianDates.mayBeIn(scan)) {
-        scan.setTagValue(FALLBACK, new Set.Set1<>("Hearth leaves these files to Spark's reader"));
+        scan.setTagValue(
+            FALLBACK, Option.apply("Hearth leaves these files to Spark").toList().toSet());
       }
     }
     return BoxedUnit.UNIT;
