@@ -15,7 +15,7 @@ import (
 )
 
 // Runs SQL with --accelerator comet and no other setting. It fails if results differ from plain Spark's, and reports
-// missed targets without failing. Nothing may be tuned on TPC-DS, whose query 90 divides by zero at scale 0.1.
+// missed targets without failing. Nothing may be tuned on TPC-DS.
 func TestComet_Benchmark(t *testing.T) {
 	e2e.RunInstaller(t, "tools/install-spark.sh", e2e.CometSpark)
 	s, r, size := e2e.FindSpark(t, e2e.CometSpark), bench.NewReport("comet"), wholeMachine(t)
@@ -34,8 +34,14 @@ func TestComet_Benchmark(t *testing.T) {
 		r.RatioAtMost("TPC-H, comet / "+tuned.name, bench.Pairs{A: comet.wall, B: tuned.wall}, 0.5)
 		r.RatioAtMost("TPC-H, comet / "+peer.name, bench.Pairs{A: comet.wall, B: peer.wall}, 0.9)
 	})
+	t.Run("sales", func(t *testing.T) {
+		comet, plain := withComet(), clusterRoute(t, c, "without the flag")
+		compareRoutes(t, r, []string{announced(t, e2e.RepoPath("examples/spark/sales.py"))}, nil, plain, comet)
+		r.RatioAtMost("sales.py, comet / "+plain.name, bench.Pairs{A: comet.wall, B: plain.wall}, 1.2)
+	})
 	t.Run("tpcds", func(t *testing.T) {
-		data := e2e.RunInstaller(t, "tools/install-tpch.sh", tpchScale(), "tpcds")
+		t.Setenv("HEARTH_BENCH_PAIRS", "1") // a pair takes a quarter of an hour
+		data := e2e.RunInstaller(t, "tools/install-tpch.sh", "1", "tpcds")
 		var queries []string
 		for _, file := range e2e.Glob(t, data, "tpcds/q*.sql") {
 			queries = append(queries, strings.TrimSuffix(filepath.Base(file)[1:], ".sql"))
@@ -44,12 +50,8 @@ func TestComet_Benchmark(t *testing.T) {
 		compareRoutes(t, r, []string{program, data}, queries, plain, comet)
 		r.RatioAtMost("TPC-DS, comet / "+plain.name, bench.Pairs{A: comet.wall, B: plain.wall}, 0.7)
 	})
-	t.Run("sales", func(t *testing.T) {
-		comet, plain := withComet(), clusterRoute(t, c, "without the flag")
-		compareRoutes(t, r, []string{announced(t, e2e.RepoPath("examples/spark/sales.py"))}, nil, plain, comet)
-		r.RatioAtMost("sales.py, comet / "+plain.name, bench.Pairs{A: comet.wall, B: plain.wall}, 1.2)
-	})
-	r.Note("Spark %s; scale %s; one worker that offers the whole machine to executors; %s.", s.Version, tpchScale(), e2e.DescribeMachine())
+	r.Note("Spark %s; TPC-H at scale %s; one worker that offers the whole machine to executors; %s.",
+		s.Version, tpchScale(), e2e.DescribeMachine())
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
 	}
