@@ -137,6 +137,8 @@ type agent struct {
 	reconnect func()
 	// extendStop tells the worker how long a graceful stop may take. It never blocks.
 	extendStop func(time.Duration)
+
+	cometRetryAt atomic.Pointer[time.Time] // launches set it; see cometRetryDelay
 }
 
 // stopState is the progress of a graceful stop.

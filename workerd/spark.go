@@ -125,6 +125,7 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 		labels := w.labels(p, usable)
 		_ = a.do(ctx, func() {
 			maps.Copy(labels, a.capabilities)
+			a.withdrawComet(labels)
 			a.offer.Labels = labels
 			a.setHealth(&a.health.spark, strings.Join(failures, "; "))
 		})

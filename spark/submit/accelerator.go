@@ -90,5 +90,6 @@ func whyNoComet(mode comet.Mode, workers release.Workers, require map[string]str
 		return ""
 	}
 	return fmt.Sprintf("Comet cannot run on %d of the job's %s, for lack of a recent CPU (AVX2 or Neoverse N1), "+
-		"a current Hearth, or a Spark without its own Comet", unable, model.Plural(eligible, "worker"))
+		"a current Hearth, a Spark without its own Comet, or access to Comet's jar (see spark.maven_repository)",
+		unable, model.Plural(eligible, "worker"))
 }
