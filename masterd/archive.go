@@ -2,9 +2,9 @@ package masterd
 
 import (
 	"github.com/hearthd/hearth/masterd/archive"
+	"github.com/hearthd/hearth/masterd/exporter"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/web"
 )
 
 func (m *Master) wireArchive() (err error) {
@@ -23,6 +23,6 @@ func (m *Master) wireArchive() (err error) {
 		return err
 	}
 	m.monitor.CheckArchive = m.archive.Problem
-	web.RegisterArchive(m.metrics.reg, m.archive.Bytes, m.archive.Missing)
+	exporter.RegisterArchive(m.metrics.reg, m.archive.Bytes, m.archive.Missing)
 	return nil
 }

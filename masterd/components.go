@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/archive"
 	"github.com/hearthd/hearth/masterd/endpoint"
+	"github.com/hearthd/hearth/masterd/exporter"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -286,7 +287,7 @@ func (m *Master) wireViews() {
 		View: view, Views: m.views, Hub: m.hub, Cluster: m.cluster, Policy: m.access, Wall: m.deps.Wall,
 	}
 	m.metrics.board = web.NewSnapshotCache(m.webSource.Snapshot)
-	web.RegisterCluster(m.metrics.reg, m.metrics.board, m.views.NodeStats, m.log)
+	exporter.RegisterCluster(m.metrics.reg, m.metrics.board, m.views.NodeStats, m.log)
 }
 
 // wireServices builds the remaining gRPC services.

@@ -23,6 +23,7 @@ import (
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/uploads"
 	"github.com/hearthd/hearth/masterd/watch"
+	"github.com/hearthd/hearth/metrics"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/raftnode/failover"
@@ -30,7 +31,6 @@ import (
 	"github.com/hearthd/hearth/raftnode/transport"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/connect"
-	"github.com/hearthd/hearth/web"
 )
 
 // ErrDiverged is returned by New if the Raft log replays to another state than was recorded, and by Run if a
@@ -73,7 +73,7 @@ type Master struct {
 	directory     *membership.Directory
 	hub           *watch.Hub
 	hash          *health.HashLog
-	metrics       *metrics
+	metrics       *masterMetrics
 	limited       limit.Observer
 	leaderChanged *watch.Signal
 	applied       *watch.Signal
@@ -110,7 +110,7 @@ func New(cfg Config, deps Deps) (*Master, error) {
 		markReady:     sync.OnceFunc(func() { close(ready) }),
 	}
 	m.metrics = newMetrics(cfg.Version, deps.Certificate, m.fsm.View)
-	m.limited = web.ObserveLimits(m.metrics.reg, m.log)
+	m.limited = metrics.ObserveLimits(m.metrics.reg, m.log)
 	steps := m.steps()
 	for n, s := range steps {
 		if err := s.do(); err != nil {

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/masterd/exporter"
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/uploads"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/web"
 )
 
 // uploadsDir is the default directory of uploaded files, in the data directory.
@@ -50,5 +50,5 @@ func (m *Master) wireUploads() {
 			return rpc.UploadClient(conn), nil
 		},
 	})
-	web.RegisterUploads(m.metrics.reg, m.files.Bytes, m.uploads.Missing)
+	exporter.RegisterUploads(m.metrics.reg, m.files.Bytes, m.uploads.Missing)
 }

@@ -49,13 +49,3 @@ func BenchmarkOverview_User(b *testing.B) {
 		request(h, http.MethodGet, "/")
 	}
 }
-
-func BenchmarkScrape_LargeCluster(b *testing.B) {
-	reg, _, _ := masterRegistry(large(), leader)
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := reg.Gather(); err != nil {
-			b.Fatal(err)
-		}
-	}
-}

@@ -1,5 +1,4 @@
-// Package web serves the web UI, the JSON API, Prometheus metrics and the HTTP paths of a Spark
-// Standalone master.
+// Package web serves a master's web UI, its JSON API and the HTTP paths of a Spark Standalone master.
 //
 // All of them are built from one [Snapshot] of the views that `hearth status` also uses, so they
 // agree with each other. [SnapshotCache] bounds the CPU time spent on snapshots regardless of the

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/safetext"
+	"github.com/hearthd/hearth/metrics"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
 )
@@ -21,7 +22,7 @@ import (
 // Config configures a master's Handler.
 type Config struct {
 	Source Source
-	// Cache caches Source.Snapshot and is shared with the metrics collector.
+	// Cache caches Source.Snapshot and is shared with package exporter.
 	Cache *SnapshotCache
 	// Metrics serves /metrics.
 	Metrics http.Handler
@@ -74,7 +75,7 @@ func New(cfg Config) *Handler {
 	h := &Handler{
 		cfg: cfg, static: loadStatic(),
 		requests: limit.NewPool("HTTP requests", maxRequests, cfg.Limited),
-		scrapes:  limit.NewPool("scrapes", maxScrapes, cfg.Limited),
+		scrapes:  limit.NewPool("scrapes", metrics.MaxScrapes, cfg.Limited),
 		logs:     limit.NewPool("HTTP log reads", maxLogReads, cfg.Limited),
 		follows:  limit.NewPool("HTTP log streams", maxLogStreams, cfg.Limited),
 		bodies:   limit.NewPool("HTTP request bodies", maxBodies, cfg.Limited),

@@ -2,7 +2,6 @@ package web
 
 import (
 	"encoding/json"
-	"flag"
 	"net/http"
 	"reflect"
 	"strings"
@@ -13,8 +12,6 @@ import (
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 	"github.com/hearthd/hearth/test/support/openapitest"
 )
-
-var update = flag.Bool("update", false, "update docs/reference/metrics.md")
 
 // The handlers are written by hand, so this checks them against the generated document.
 func TestOpenAPI_MatchesHandlers(t *testing.T) {

@@ -59,7 +59,7 @@ type ownShare struct {
 // overview shows the first page.
 func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) (err error) {
 	who := readerOf(r)
-	body := overviewBody{Totals: s.totals()}
+	body := overviewBody{Totals: s.Totals()}
 	if who.Principal != "" && !who.Unverified {
 		body.Own, err = h.ownWork(who, s)
 		if err != nil {

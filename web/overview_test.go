@@ -295,6 +295,25 @@ func TestOverview_ScansTheHistoryRarely(t *testing.T) {
 	want("bob", false)
 }
 
+// failingNightly has succeeded at 1,000 s, failed once, and has skipped two due times behind its active run.
+func failingNightly(owner string) *model.NamedJob {
+	due := func(first, last int64) model.Span { return model.Span{FirstWall: first * 1000, LastWall: last * 1000} }
+	return &model.NamedJob{
+		Key: model.JobKey{Owner: owner, Verified: true, Name: "nightly"}, Queue: "etl",
+		Schedule: &model.Schedule{LastDueWall: 6_000_000, NextDueWall: 7_000_000}, Trouble: model.EventSkipped,
+		LastSuccessWall: 1_000_000, LastFailureWall: 2_090_000, Events: make([]model.JobEvent, 2),
+		Runs: []model.Run{
+			{State: model.RunMissed, Due: due(8000, 9000), DueCount: 2}, // from a deleted schedule, under a wrong clock
+			{State: "FINISHED", Due: due(700, 700), DueCount: 1, StartedWall: 700_000, EndedWall: 1_000_000},
+			{State: model.RunSkipped, Due: due(800, 1100), DueCount: 4},
+			{State: "FAILED", Due: due(2000, 2000), DueCount: 1, StartedWall: 2_000_000, EndedWall: 2_090_000},
+			{State: model.RunPaused, Due: due(3000, 3000), DueCount: 1},
+			{State: model.RunActive, Due: due(4000, 4000), DueCount: 1, StartedWall: 4_000_000},
+			{State: model.RunSkipped, Due: due(5000, 6000), DueCount: 2, Reason: "a private reason"},
+		},
+	}
+}
+
 func TestOverview_FailingScheduleShowsItsReasonOnlyWithReadAccess(t *testing.T) {
 	t.Parallel()
 	s := healthy()

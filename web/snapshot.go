@@ -47,7 +47,6 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 	snap.noWorkers, snap.findings = attention.WhyNoWorkers(snap.Cluster.Workers), &findings{}
 	snap.health = sync.OnceValue(func() attention.ClusterHealth { return attention.Health(snap.Cluster) })
 	snap.names = sync.OnceValue(snap.namesByID)
-	snap.exportedJobs = sync.OnceValue(func() []*model.NamedJob { return selectExportedJobs(snap.NamedJobs) })
 	c.snap, c.taken, c.cost = &snap, time.Now(), time.Since(began)
 	return c.snap, nil
 }
@@ -157,7 +156,20 @@ func (t Totals) WorkersAway() string {
 	return strings.Join(list, ", ")
 }
 
-func (s *Snapshot) totals() Totals { return s.sums }
+// usedOnWorkers sums the workers that have processes. The zeros of idle workers would hide that no process is
+// measured.
+func usedOnWorkers(s *Snapshot) api.UsedView {
+	var sum api.UsedView
+	for i := range s.Cluster.Workers {
+		if w := &s.Cluster.Workers[i]; !w.State.Gone() && w.CoresAllocated > 0 {
+			sum = sum.Plus(w.Used)
+		}
+	}
+	return sum
+}
+
+// Totals returns the aggregates of a snapshot that a SnapshotCache has returned.
+func (s *Snapshot) Totals() Totals { return s.sums }
 
 func (s *Snapshot) sumUp() Totals {
 	t := Totals{

@@ -133,7 +133,6 @@ type Snapshot struct {
 	noWorkers     string                   // see attention.WhyNoWorkers
 	health        func() attention.ClusterHealth
 	findings      *findings
-	exportedJobs  func() []*model.NamedJob // those that have metrics; selected on first use
 }
 
 // findings holds what needs attention in a Snapshot. It is filled on first use.

@@ -321,7 +321,7 @@ type sparkUtilization struct {
 func utilization(s *Snapshot) sparkUtilization {
 	v := sparkView(s, false)
 	u := sparkUtilization{
-		WaitingDrivers: s.totals().Waiting, Cores: v.Cores, CoresUsed: v.CoresUsed,
+		WaitingDrivers: s.Totals().Waiting, Cores: v.Cores, CoresUsed: v.CoresUsed,
 		CoresUtilization: 100, Memory: v.Memory, MemoryUsed: v.MemoryUsed, MemoryUtilization: 100,
 	}
 	if u.Cores > 0 {
@@ -356,7 +356,7 @@ func (h *Handler) sparkMetrics(w http.ResponseWriter, _ *http.Request, s *Snapsh
 	type gauge struct {
 		Value int `json:"value"`
 	}
-	t, none := s.totals(), struct{}{}
+	t, none := s.Totals(), struct{}{}
 	return writeJSON(w, map[string]any{
 		"version": "4.0.0", // of the Dropwizard format
 		"gauges": map[string]gauge{

@@ -6,7 +6,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-func TestStreams_OnPagesAndAsMetrics(t *testing.T) {
+func TestStreams_OnPages(t *testing.T) {
 	t.Parallel()
 	s := healthy()
 	clicks := model.Stream{
@@ -20,16 +20,4 @@ func TestStreams_OnPagesAndAsMetrics(t *testing.T) {
 		inOrder(t, pageAs(s, "ada", role, "/"), "Needs attention <small>1<", stall, "stream stalled")
 	}
 	inOrder(t, get(t, handlerOf(s), "/jobs/"+someApp), "stream stalled", "batch 7", "12 min ago", "2.5 rows/s", "900 offsets", stall, `pill good">idle`)
-
-	reg, _, _ := masterRegistry(s, follower)
-	families := gather(t, reg)
-	progress := float64(s.snap.Taken.Unix() - 720)
-	for name, want := range map[string]float64{"stalled": 1, "input_rows_per_second": 2.5, "last_progress_timestamp_seconds": progress} {
-		if got := value(t, families, "hearth_stream_"+name, "sorting", "<clicks>", "batch", "ada"); got != want {
-			t.Errorf("%s is %v, want %v", name, got, want)
-		}
-	}
-	if got := value(t, families, "hearth_stream_backlog", "sorting", "<clicks>", "batch", "offsets", "ada"); got != 900 {
-		t.Errorf("the backlog is %v, want 900", got)
-	}
 }

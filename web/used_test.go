@@ -49,6 +49,11 @@ func TestBars_MeanTheSameOnEveryPage(t *testing.T) {
 	lacks(t, get(t, handlerOf(s), "/jobs/"+someApp), `<svg class="bar"`)
 }
 
+func TestOverview_CountsNoCoresOfDeadWorkers(t *testing.T) {
+	t.Parallel()
+	wants(t, get(t, handlerOf(newFake()), "/"), `12 <span class="dim">of 32 allocated</span>`)
+}
+
 func TestMeanCores_AllocationIsAtMostThePeak(t *testing.T) {
 	t.Parallel()
 	killed := api.JobView{ElapsedMs: 2000, CoreMs: 2100, Footprint: api.FootprintView{PeakCores: 1, CPUMs: 1, MeasuredCoreMs: 2100}}

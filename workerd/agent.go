@@ -80,7 +80,7 @@ type agent struct {
 	journalStale bool // appends may have failed during a disk fault
 
 	supervisor     *supervisorConn
-	metrics        *metrics // may be nil
+	metrics        *workerMetrics // may be nil
 	artifacts      *fetch.Cache
 	shipper        *logship.Shipper
 	skipArchive    bool // simulated processes have no logs; see Deps.NoOutput

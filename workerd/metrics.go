@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hearthd/hearth/metrics"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/web"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -31,10 +31,10 @@ const (
 	exitSignal = "signal"
 )
 
-// metrics holds the worker's Prometheus registry. A nil *metrics discards observations.
-type metrics struct {
+// workerMetrics holds the worker's Prometheus registry. A nil *workerMetrics discards observations.
+type workerMetrics struct {
 	reg      *prometheus.Registry
-	rpc      *web.RPC
+	rpc      *metrics.RPC
 	launches *prometheus.CounterVec
 	seconds  prometheus.Histogram
 	exits    *prometheus.CounterVec
@@ -45,10 +45,10 @@ type metrics struct {
 	work     *prometheus.GaugeVec
 }
 
-func newMetrics(build string, validity func() (from, until time.Time)) *metrics {
-	reg := web.NewRegistry("worker", build)
-	m := &metrics{
-		reg: reg, rpc: web.NewRPC(reg),
+func newMetrics(build string, validity func() (from, until time.Time)) *workerMetrics {
+	reg := metrics.NewRegistry("worker", build)
+	m := &workerMetrics{
+		reg: reg, rpc: metrics.NewRPC(reg),
 		launches: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "hearth_worker_launches_total",
 			Help: "Executor launches by outcome: started, failed (application error) or outage (worker error).",
@@ -94,18 +94,18 @@ func newMetrics(build string, validity func() (from, until time.Time)) *metrics 
 	if validity == nil {
 		validity = func() (from, until time.Time) { return time.Time{}, time.Time{} }
 	}
-	web.RegisterCertificate(reg, validity)
+	metrics.RegisterCertificate(reg, validity)
 	return m
 }
 
-func (m *metrics) launched(took time.Duration) {
+func (m *workerMetrics) launched(took time.Duration) {
 	if m != nil {
 		m.launches.WithLabelValues(launchStarted).Inc()
 		m.seconds.Observe(took.Seconds())
 	}
 }
 
-func (m *metrics) launchFailed(outage bool) {
+func (m *workerMetrics) launchFailed(outage bool) {
 	switch {
 	case m == nil:
 	case outage:
@@ -115,7 +115,7 @@ func (m *metrics) launchFailed(outage bool) {
 	}
 }
 
-func (m *metrics) exited(exit supervisor.Exit) {
+func (m *workerMetrics) exited(exit supervisor.Exit) {
 	switch {
 	case m == nil:
 	case exit.Signal != 0:
@@ -127,13 +127,13 @@ func (m *metrics) exited(exit supervisor.Exit) {
 	}
 }
 
-func (m *metrics) welcomed() {
+func (m *workerMetrics) welcomed() {
 	if m != nil {
 		m.sessions.Inc()
 	}
 }
 
-func (m *metrics) cleaned(stats workdir.PruneStats) {
+func (m *workerMetrics) cleaned(stats workdir.PruneStats) {
 	if m != nil {
 		m.removed.Add(float64(stats.Removed))
 		m.freed.Add(float64(max(stats.Freed, 0)))
@@ -142,7 +142,7 @@ func (m *metrics) cleaned(stats workdir.PruneStats) {
 	}
 }
 
-func (m *metrics) supervisorDied() {
+func (m *workerMetrics) supervisorDied() {
 	if m != nil {
 		m.crashes.Inc()
 	}
@@ -205,7 +205,7 @@ type agentGauges struct {
 }
 
 // watch registers the gauges that are read from a on each scrape.
-func (m *metrics) watch(log hclog.Logger, a *agent) {
+func (m *workerMetrics) watch(log hclog.Logger, a *agent) {
 	single := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
 	m.reg.MustRegister(&agentGauges{
 		log: log, agent: a,
@@ -279,4 +279,4 @@ func (g *agentGauges) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func (m *metrics) handler() http.Handler { return web.MetricsHandler(m.reg) }
+func (m *workerMetrics) handler() http.Handler { return metrics.Handler(m.reg) }

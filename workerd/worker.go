@@ -22,13 +22,13 @@ import (
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/lifecycle"
 	"github.com/hearthd/hearth/internal/unixsocket"
+	"github.com/hearthd/hearth/metrics"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/comet"
 	"github.com/hearthd/hearth/spark/sparkconf"
-	"github.com/hearthd/hearth/web"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/account"
 	"github.com/hearthd/hearth/workerd/admin"
@@ -117,7 +117,7 @@ type parts struct {
 	supervisor *supervisorConn
 	grpcL      net.Listener
 	httpL      net.Listener
-	metrics    *metrics
+	metrics    *workerMetrics
 	onRefusal  limit.Observer // counts and logs what is refused for exceeding a limit, such as one on connections
 	gossip     *gossip.Gossip
 	offer      model.Offer
@@ -179,7 +179,7 @@ func ignoreClosed(err error) error {
 // gossip, the servers and the supervisor stop.
 func (w *Worker) Run(ctx context.Context) (err error) {
 	p := parts{metrics: newMetrics(w.cfg.Version, w.deps.Certificate)}
-	p.onRefusal = web.ObserveLimits(p.metrics.reg, w.log)
+	p.onRefusal = metrics.ObserveLimits(p.metrics.reg, w.log)
 	var toUndo []step
 	defer func() {
 		for _, s := range slices.Backward(toUndo) {

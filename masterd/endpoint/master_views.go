@@ -6,9 +6,9 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/masterd/exporter"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
-	"github.com/hearthd/hearth/web"
 )
 
 // quorumFresh is how long Quorum reuses its result. Thousands of calls can fail together, and
@@ -85,12 +85,12 @@ func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 }
 
 // NodeStats returns the metrics of this master process.
-func (vs *Views) NodeStats() web.Node {
+func (vs *Views) NodeStats() exporter.Node {
 	s := vs.Node.Stats()
-	n := web.Node{
+	n := exporter.Node{
 		Ready: vs.Unready() == "", Term: s.Term, LastIndex: s.LastIndex, CommitIndex: s.CommitIndex,
 		AppliedIndex: s.AppliedIndex, SnapshotIndex: s.SnapshotIndex, LastContact: s.LastContact.Seconds(),
-		Gossip: make(map[web.GossipKey]int),
+		Gossip: make(map[exporter.GossipKey]int),
 	}
 	switch s.State {
 	case "Leader":
@@ -108,7 +108,7 @@ func (vs *Views) NodeStats() web.Node {
 		n.WorkerSessions, n.DriverSessions = vs.Leader.Sessions()
 	}
 	for _, mb := range vs.Gossip.Members() {
-		n.Gossip[web.GossipKey{Role: string(mb.Role), Status: string(mb.Status)}]++
+		n.Gossip[exporter.GossipKey{Role: string(mb.Role), Status: string(mb.Status)}]++
 	}
 	return n
 }

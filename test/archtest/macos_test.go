@@ -9,7 +9,7 @@ import (
 // Some of these packages compile for macOS, so make macos would not notice them.
 func TestMacOS_LinksNoDaemonAndNothingForLinux(t *testing.T) {
 	banned := []string{
-		"web/...", "masterd/...", "workerd/...", "raftnode/...", "gossip", "executor",
+		"web/...", "metrics", "masterd/...", "workerd/...", "raftnode/...", "gossip", "executor",
 		"cmd/internal/cli/daemon", "cmd/internal/cli/dev", "cmd/internal/demo", "cmd/internal/install", "cmd/localcluster",
 		"internal/cgroup", "internal/dirtree", "internal/proc", "internal/unixsocket",
 		"github.com/opencontainers/cgroups/...", "github.com/prometheus/procfs/...",

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/archive"
 	"github.com/hearthd/hearth/masterd/endpoint"
+	"github.com/hearthd/hearth/masterd/exporter"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/stats"
 	"github.com/hearthd/hearth/masterd/uploads"
@@ -36,7 +37,7 @@ type stores struct {
 	stats      *stats.Store
 	sweeping   atomic.Bool
 	registry   *prometheus.Registry
-	activity   *web.Activity
+	activity   *exporter.Activity
 	board      *web.SnapshotCache
 	node       node
 }
@@ -69,8 +70,8 @@ func newStores(m *master, dir string) *stores {
 	}}
 	s.board = web.NewSnapshotCache(source.Snapshot)
 	s.registry = prometheus.NewRegistry()
-	s.activity = web.NewActivity(s.registry, func() []string { return m.View().Settings().QueueNames() })
-	web.RegisterCluster(s.registry, s.board, func() web.Node { return web.Node{RaftState: "leader", Leading: true} }, log)
+	s.activity = exporter.NewActivity(s.registry, func() []string { return m.View().Settings().QueueNames() })
+	exporter.RegisterCluster(s.registry, s.board, func() exporter.Node { return exporter.Node{RaftState: "leader", Leading: true} }, log)
 
 	m.t.Cleanup(start(m.t, s.uploads.Run))
 	return s

@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"fmt"
@@ -94,7 +94,7 @@ func TestMetrics_OnlyTheLargestJobsHaveSeries(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Jobs, s.snap.Drivers = nil, nil
 	for i := range 2 * (maxLabelValues + 3) { // two of each name
-		a := fakeApp(i, fmt.Sprint("etl", i/2), model.JobRunning, "", "")
+		a := fakeApp(i, fmt.Sprint("etl", i/2), model.JobRunning)
 		a.Allocated, a.Used = api.AmountView{Cores: i/2 + 1}, measured(.5, 1)
 		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, a)
 	}

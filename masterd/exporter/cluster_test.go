@@ -1,7 +1,8 @@
-package web
+package exporter
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math"
@@ -18,19 +19,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/hearthd/hearth/metrics"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/spark/driverstate"
 	"github.com/hearthd/hearth/test/support/testtier"
+	"github.com/hearthd/hearth/web"
 )
 
 // masterRegistry registers all metrics of a master.
-func masterRegistry(s *fakeSource, node func() Node) (*prometheus.Registry, *RPC, *Activity) {
-	reg := NewRegistry("master", "v1")
-	ObserveLimits(reg, hclog.NewNullLogger())
-	calls, activity := NewRPC(reg), NewActivity(reg, model.DefaultSettings().QueueNames)
-	RegisterCertificate(reg, func() (from, until time.Time) { return time.Time{}, time.Time{} })
-	RegisterCluster(reg, NewSnapshotCache(s.Snapshot), node, hclog.NewNullLogger())
+func masterRegistry(s *fakeSource, node func() Node) (*prometheus.Registry, *metrics.RPC, *Activity) {
+	reg := metrics.NewRegistry("master", "v1")
+	metrics.ObserveLimits(reg, hclog.NewNullLogger())
+	calls, activity := metrics.NewRPC(reg), NewActivity(reg, model.DefaultSettings().QueueNames)
+	metrics.RegisterCertificate(reg, func() (from, until time.Time) { return time.Time{}, time.Time{} })
+	RegisterCluster(reg, web.NewSnapshotCache(s.Snapshot), node, hclog.NewNullLogger())
 	RegisterUploads(reg, func() int64 { return 0 }, func() int64 { return 0 })
 	RegisterArchive(reg, func() int64 { return 0 }, func() int64 { return 0 })
 	return reg, calls, activity
@@ -116,7 +118,7 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 	few := gather(t, reg)
 	s.snap.Cluster.Jobs = nil
 	for i := range 100_000 {
-		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning, "", ""))
+		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning))
 	}
 	reg2, _, _ := masterRegistry(s, leader)
 	for range 3 {
@@ -169,7 +171,7 @@ func TestMetrics_StableAcrossRoles(t *testing.T) {
 		calls.Observe(rpc.Served{Method: "Cluster/KillJob", Code: []string{"OK", "NotFound"}[i%2], Took: time.Millisecond})
 		activity.Committed(i, time.Millisecond, []error{nil, errors.New("lost")}[i%2])
 		activity.Snapshot(100, time.Second, nil)
-		s.change(func(snap *Snapshot) { snap.Cluster.Workers[i%3].State = model.WorkerStates()[i%5] })
+		s.snap.Cluster.Workers[i%3].State = model.WorkerStates()[i%5]
 		now := gather(t, reg) // fails on any inconsistency
 		if len(now) != len(first) || shape(now) != shape(first) {
 			t.Fatalf("scrape %d: %d families, the first had %d", i, len(now), len(first))
@@ -186,7 +188,7 @@ func TestMetrics_StableAcrossRoles(t *testing.T) {
 
 func TestMetrics_MatchSnapshot(t *testing.T) {
 	s := newFake()
-	s.snap.Drivers = append(s.snap.Drivers, fakeDriver(3, "again", driverstate.Relaunching, 1, "", ""))
+	s.snap.Drivers = append(s.snap.Drivers, fakeDriver(3, model.JobWaiting, 1))
 	reg, _, _ := masterRegistry(s, follower)
 	families := gather(t, reg)
 	for _, tc := range []struct {
@@ -224,7 +226,6 @@ func TestMetrics_MatchSnapshot(t *testing.T) {
 			t.Errorf("%s%v: got %v, want %v", tc.name, tc.labels, got, tc.want)
 		}
 	}
-	wants(t, get(t, handlerOf(s), "/"), `12 <span class="dim">of 32 allocated</span>`)
 }
 
 func TestMetrics_SnapshotErrorFailsScrape(t *testing.T) {
@@ -241,7 +242,7 @@ var documented = regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\| (\\w+) \\| ([a-
 // documentedMetrics reads docs/reference/metrics.md: type and labels by name.
 func documentedMetrics(t *testing.T) map[string][2]string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/reference/metrics.md")
+	text, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,9 +253,11 @@ func documentedMetrics(t *testing.T) map[string][2]string {
 	return out
 }
 
+var update = flag.Bool("update", false, "update docs/reference/metrics.md")
+
 func TestMetrics_Reference(t *testing.T) {
-	const path = "../docs/reference/metrics.md"
-	const marker = "<!-- Generated below by: go test ./web -run TestMetrics_Reference -update -->\n"
+	const path = "../../docs/reference/metrics.md"
+	const marker = "<!-- Generated below by: go test ./masterd/exporter -run TestMetrics_Reference -update -->\n"
 	got, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -284,7 +287,7 @@ func TestMetrics_Reference(t *testing.T) {
 }
 
 func TestDashboard_UsesExistingMetrics(t *testing.T) {
-	text, err := os.ReadFile("../deploy/grafana/hearth.json")
+	text, err := os.ReadFile("../../deploy/grafana/hearth.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -296,7 +299,7 @@ func TestDashboard_UsesExistingMetrics(t *testing.T) {
 }
 
 func TestAlerts_UseExistingMetrics(t *testing.T) {
-	text, err := os.ReadFile("../deploy/prometheus/alerts.yml")
+	text, err := os.ReadFile("../../deploy/prometheus/alerts.yml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -382,5 +385,23 @@ func TestMetrics_PreemptionsFollowTheQueues(t *testing.T) {
 	}
 	if diff := cmp.Diff(map[string]float64{"default": 0, "etl": 1}, got); diff != "" {
 		t.Errorf("preemptions by queue (-want +got):\n%s", diff)
+	}
+}
+
+func BenchmarkScrape_LargeCluster(b *testing.B) {
+	s := newFake()
+	s.snap.Cluster.Workers, s.snap.Cluster.Jobs = nil, nil
+	for range 5000 {
+		s.snap.Cluster.Workers = append(s.snap.Cluster.Workers, fakeWorker(model.WorkerAlive))
+	}
+	for i := range 10_000 {
+		s.snap.Cluster.Jobs = append(s.snap.Cluster.Jobs, fakeApp(i, fmt.Sprint("app ", i), model.JobRunning))
+	}
+	reg, _, _ := masterRegistry(s, leader)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := reg.Gather(); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

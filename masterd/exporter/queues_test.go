@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"fmt"

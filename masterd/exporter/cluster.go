@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"slices"
@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/web"
 )
 
 // Node is a master's local, unreplicated status. Leader-only fields are zero on standbys.
@@ -51,23 +52,29 @@ var (
 	}
 )
 
+// scrape is the state of the cluster from which the gauges of one scrape are computed.
+type scrape struct {
+	*web.Snapshot
+	exportedJobs []*model.NamedJob // the named jobs that have series
+}
+
 // gauge is a metric family computed at scrape time.
 type gauge struct {
 	desc *prometheus.Desc
-	emit func(s *Snapshot, n Node, set func(value float64, labels ...string))
+	emit func(s *scrape, n Node, set func(value float64, labels ...string))
 }
 
 // collector computes gauges from the shared snapshot on each scrape. It stores no values, so it
 // cannot grow or report stale data from an earlier term.
 type collector struct {
 	log    hclog.Logger
-	cache  *SnapshotCache
+	cache  *web.SnapshotCache
 	node   func() Node
 	gauges []gauge
 }
 
 // RegisterCluster exports the gauges of a master.
-func RegisterCluster(reg *prometheus.Registry, cache *SnapshotCache, node func() Node, log hclog.Logger) {
+func RegisterCluster(reg *prometheus.Registry, cache *web.SnapshotCache, node func() Node, log hclog.Logger) {
 	gauges := slices.Concat(
 		nodeGauges(), clusterGauges(), sharingGauges(), usedGauges(), namedJobGauges(), streamGauges(),
 	)
@@ -89,23 +96,23 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.NewInvalidMetric(c.gauges[0].desc, err)
 		return
 	}
-	n := c.node()
+	s, n := &scrape{Snapshot: snap, exportedJobs: selectExportedJobs(snap.NamedJobs)}, c.node()
 	for _, g := range c.gauges {
-		g.emit(snap, n, func(value float64, labels ...string) {
+		g.emit(s, n, func(value float64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, value, labels...)
 		})
 	}
 }
 
 func family(
-	name, help string, labels []string, emit func(s *Snapshot, n Node, set func(value float64, labels ...string)),
+	name, help string, labels []string, emit func(s *scrape, n Node, set func(value float64, labels ...string)),
 ) gauge {
 	return gauge{desc: prometheus.NewDesc(name, help, labels, nil), emit: emit}
 }
 
 // single is a family without labels.
-func single(name, help string, value func(s *Snapshot, n Node) float64) gauge {
-	return family(name, help, nil, func(s *Snapshot, n Node, set func(float64, ...string)) { set(value(s, n)) })
+func single(name, help string, value func(s *scrape, n Node) float64) gauge {
+	return family(name, help, nil, func(s *scrape, n Node, set func(float64, ...string)) { set(value(s, n)) })
 }
 
 func bit(b bool) float64 {
@@ -119,37 +126,37 @@ func bit(b bool) float64 {
 func nodeGauges() []gauge {
 	return []gauge{
 		family("hearth_raft_state", "1 for this master's current Raft state, 0 for the others.", []string{"state"},
-			func(_ *Snapshot, n Node, set func(float64, ...string)) {
+			func(_ *scrape, n Node, set func(float64, ...string)) {
 				for _, state := range raftStates {
 					set(bit(n.RaftState == state), state)
 				}
 			}),
 		single("hearth_master_leading", "1 if this master is the leader and ready to serve.",
-			func(_ *Snapshot, n Node) float64 { return bit(n.Leading) }),
+			func(_ *scrape, n Node) float64 { return bit(n.Leading) }),
 		single("hearth_master_ready", "1 if /readyz succeeds.",
-			func(_ *Snapshot, n Node) float64 { return bit(n.Ready) }),
-		single("hearth_raft_term", "Current Raft term.", func(_ *Snapshot, n Node) float64 { return float64(n.Term) }),
+			func(_ *scrape, n Node) float64 { return bit(n.Ready) }),
+		single("hearth_raft_term", "Current Raft term.", func(_ *scrape, n Node) float64 { return float64(n.Term) }),
 		single("hearth_raft_last_index", "Last index in the local Raft log.",
-			func(_ *Snapshot, n Node) float64 { return float64(n.LastIndex) }),
+			func(_ *scrape, n Node) float64 { return float64(n.LastIndex) }),
 		single("hearth_raft_commit_index", "Highest index known to be committed.",
-			func(_ *Snapshot, n Node) float64 { return float64(n.CommitIndex) }),
+			func(_ *scrape, n Node) float64 { return float64(n.CommitIndex) }),
 		single("hearth_raft_applied_index", "Index of the last command entry applied locally.",
-			func(_ *Snapshot, n Node) float64 { return float64(n.AppliedIndex) }),
+			func(_ *scrape, n Node) float64 { return float64(n.AppliedIndex) }),
 		single("hearth_raft_snapshot_index", "Index of the latest snapshot; 0 if there is none.",
-			func(_ *Snapshot, n Node) float64 { return float64(n.SnapshotIndex) }),
+			func(_ *scrape, n Node) float64 { return float64(n.SnapshotIndex) }),
 		single("hearth_raft_last_contact_seconds", "Time since the last contact with the leader; 0 on the leader.",
-			func(_ *Snapshot, n Node) float64 { return n.LastContact }),
+			func(_ *scrape, n Node) float64 { return n.LastContact }),
 		single("hearth_propose_queue_commands", "Commands waiting to be proposed; 0 on standbys.",
-			func(_ *Snapshot, n Node) float64 { return float64(n.QueuedCommands) }),
+			func(_ *scrape, n Node) float64 { return float64(n.QueuedCommands) }),
 		single("hearth_propose_queue_bytes", "Size of the commands waiting to be proposed.",
-			func(_ *Snapshot, n Node) float64 { return float64(n.QueuedBytes) }),
+			func(_ *scrape, n Node) float64 { return float64(n.QueuedBytes) }),
 		family("hearth_sessions", "Open worker and driver sessions; 0 on standbys.", []string{"kind"},
-			func(_ *Snapshot, n Node, set func(float64, ...string)) {
+			func(_ *scrape, n Node, set func(float64, ...string)) {
 				set(float64(n.WorkerSessions), "worker")
 				set(float64(n.DriverSessions), "driver")
 			}),
 		family("hearth_gossip_members", "Gossip members known to this master.", []string{"role", "status"},
-			func(_ *Snapshot, n Node, set func(float64, ...string)) {
+			func(_ *scrape, n Node, set func(float64, ...string)) {
 				for _, role := range gossipRoles {
 					for _, status := range gossipStatuses {
 						set(float64(n.Gossip[GossipKey{role, status}]), role, status)
@@ -163,7 +170,7 @@ func nodeGauges() []gauge {
 func clusterGauges() []gauge {
 	return append(masterGauges(), []gauge{
 		family("hearth_alarms", "Active alarms on this master.", []string{"kind"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) {
+			func(s *scrape, _ Node, set func(float64, ...string)) {
 				count := make(map[api.AlarmKind]int)
 				for _, a := range s.Cluster.Alarms {
 					count[a.Kind]++
@@ -173,20 +180,20 @@ func clusterGauges() []gauge {
 				}
 			}),
 		family("hearth_workers", "Workers by state.", []string{"state"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) {
-				each(set, model.WorkerStates(), s.totals().Workers)
+			func(s *scrape, _ Node, set func(float64, ...string)) {
+				each(set, model.WorkerStates(), s.Totals().Workers)
 			}),
 		family("hearth_apps", "Applications by state, including retained terminated ones.", []string{"state"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, model.JobStates(), s.totals().Apps) }),
+			func(s *scrape, _ Node, set func(float64, ...string)) { each(set, model.JobStates(), s.Totals().Apps) }),
 		family("hearth_drivers", "Cluster-mode drivers by state, including retained terminated ones.",
 			[]string{"state"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) {
-				each(set, driverstate.All(), s.totals().Drivers)
+			func(s *scrape, _ Node, set func(float64, ...string)) {
+				each(set, driverstate.All(), s.Totals().Drivers)
 			}),
 		single("hearth_drivers_waiting", "Cluster-mode drivers waiting for a launch or relaunch.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Waiting) }),
+			func(s *scrape, _ Node) float64 { return float64(s.Totals().Waiting) }),
 		family("hearth_executors", "Non-terminal executors by state.", []string{"state"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) {
+			func(s *scrape, _ Node, set func(float64, ...string)) {
 				for _, state := range model.ExecutorStates() {
 					if !state.Terminal() {
 						set(float64(s.Executors[state]), string(state))
@@ -194,17 +201,17 @@ func clusterGauges() []gauge {
 				}
 			}),
 		family("hearth_executors_ended", "Retained terminated executors by cause.", []string{"cause"},
-			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, causes, s.Causes) }),
+			func(s *scrape, _ Node, set func(float64, ...string)) { each(set, causes, s.Causes) }),
 		single("hearth_cores", "Cores offered by workers that are not DEAD or LEFT.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
+			func(s *scrape, _ Node) float64 { return float64(s.Totals().Cores) }),
 		single("hearth_cores_allocated", "Cores allocated to executors and drivers.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().CoresAllocated) }),
+			func(s *scrape, _ Node) float64 { return float64(s.Totals().CoresAllocated) }),
 		single("hearth_cores_overbooked", "Allocated cores that exceed the offer of their worker, summed over workers.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().CoresOverbooked) }),
+			func(s *scrape, _ Node) float64 { return float64(s.Totals().CoresOverbooked) }),
 		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
+			func(s *scrape, _ Node) float64 { return float64(s.Totals().Memory) * (1 << 20) }),
 		single("hearth_memory_allocated_bytes", "Memory allocated to executors and drivers.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.totals().MemoryAllocated) * (1 << 20) }),
+			func(s *scrape, _ Node) float64 { return float64(s.Totals().MemoryAllocated) * (1 << 20) }),
 	}...)
 }
 
@@ -212,7 +219,7 @@ func clusterGauges() []gauge {
 // there are few of them.
 func masterGauges() []gauge {
 	masters := func(name, help string, value func(m api.MasterView) float64) gauge {
-		return family(name, help, []string{"master"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+		return family(name, help, []string{"master"}, func(s *scrape, _ Node, set func(float64, ...string)) {
 			for _, m := range s.Cluster.Masters {
 				set(value(m), string(m.ID))
 			}
@@ -220,7 +227,7 @@ func masterGauges() []gauge {
 	}
 	return []gauge{
 		single("hearth_leader_known", "1 if this master knows a leader.",
-			func(s *Snapshot, _ Node) float64 { return bit(s.Cluster.Staleness.Leader != "") }),
+			func(s *scrape, _ Node) float64 { return bit(s.Cluster.Staleness.Leader != "") }),
 		masters("hearth_peer_alive", "1 if gossip reports the peer as alive.",
 			func(m api.MasterView) float64 { return bit(m.Alive) }),
 		masters("hearth_peer_healthy", "1 if this master considers the peer healthy and caught up.",

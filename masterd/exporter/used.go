@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"cmp"
@@ -44,15 +44,15 @@ func setByResource(set func(float64, ...string), values map[string]float64, labe
 // usedGauges describe what the cluster and its largest jobs really use. Each worker exports its own use.
 func usedGauges() []gauge {
 	cluster := func(name, resource, help string) gauge {
-		return family(name, help, nil, func(s *Snapshot, _ Node, set func(float64, ...string)) {
-			if n, ok := usedByResource(usedOnWorkers(s), s.totals().CoresAllocated)[resource]; ok {
+		return family(name, help, nil, func(s *scrape, _ Node, set func(float64, ...string)) {
+			if n, ok := usedByResource(s.Totals().Used, s.Totals().CoresAllocated)[resource]; ok {
 				set(n)
 			}
 		})
 	}
 	jobs := func(name, help string, values func(j *jobLoad) map[string]float64) gauge {
 		labels := []string{"queue", "user", "name", "resource"}
-		return family(name, help, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+		return family(name, help, labels, func(s *scrape, _ Node, set func(float64, ...string)) {
 			for _, j := range jobLoads(s) {
 				setByResource(set, values(j), j.labels[:])
 			}
@@ -65,7 +65,7 @@ func usedGauges() []gauge {
 		cluster("hearth_disk_used_bytes", resourceDisk,
 			"Scratch disk that executors and drivers use; absent if not measured."),
 		single("hearth_workers_unmeasured", "Workers that cannot measure a resource, or have sent no recent sample.",
-			func(s *Snapshot, _ Node) float64 { return float64(unmeasuredWorkers(s)) }),
+			func(s *scrape, _ Node) float64 { return float64(unmeasuredWorkers(s)) }),
 		jobs("hearth_job_allocated", "Resources allocated to the active jobs with a name: cores or memory_bytes.",
 			func(j *jobLoad) map[string]float64 {
 				return byResource(api.AmountView{Cores: j.cores, MemoryMiB: j.memoryMiB}, api.AmountView{})
@@ -77,20 +77,8 @@ func usedGauges() []gauge {
 	}
 }
 
-// usedOnWorkers sums the workers that have processes. The zeros of idle workers would hide that no process is
-// measured.
-func usedOnWorkers(s *Snapshot) api.UsedView {
-	var sum api.UsedView
-	for i := range s.Cluster.Workers {
-		if w := &s.Cluster.Workers[i]; !w.State.Gone() && w.CoresAllocated > 0 {
-			sum = sum.Plus(w.Used)
-		}
-	}
-	return sum
-}
-
 // unmeasuredWorkers does not count those whose first measurement is only not due yet.
-func unmeasuredWorkers(s *Snapshot) int {
+func unmeasuredWorkers(s *scrape) int {
 	faulty := func(u api.UsedView) bool { return u.Note != "" && u.Note != api.NoteNotYet }
 	n := 0
 	for i := range s.Cluster.Workers {
@@ -117,7 +105,7 @@ func (j *jobLoad) add(cores int, memoryMiB int64, used api.UsedView) {
 }
 
 // jobLoads returns the jobs with the most allocated cores, and then the sum of the others, with empty labels.
-func jobLoads(s *Snapshot) []*jobLoad {
+func jobLoads(s *scrape) []*jobLoad {
 	byLabels := make(map[[3]string]*jobLoad)
 	for i := range s.Cluster.Jobs {
 		job := &s.Cluster.Jobs[i]

@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"slices"
@@ -15,7 +15,7 @@ func streamGauges() []gauge {
 	type setter = func(float64, ...string)
 	streams := func(name, help string, more []string, export func(model.Stream, setter)) gauge {
 		labels := append([]string{"queue", "user", "name", "query"}, more...)
-		return family(name, help, labels, func(s *Snapshot, _ Node, set setter) {
+		return family(name, help, labels, func(s *scrape, _ Node, set setter) {
 			for key, stream := range exportedStreams(s) {
 				export(stream, func(n float64, values ...string) { set(n, slices.Concat(key[:], values)...) })
 			}
@@ -34,7 +34,7 @@ func streamGauges() []gauge {
 			"When a streaming query last finished a batch; absent before the first. It does not advance without input.",
 			nil, func(s model.Stream, set setter) {
 				if at, err := time.Parse(time.RFC3339, s.ProgressAt); err == nil {
-					set(unixSeconds(at))
+					set(secondsOf(at.UnixMilli()))
 				}
 			}),
 		streams("hearth_stream_input_rows_per_second", "Input rate of a streaming query in its last trigger.", nil,
@@ -51,7 +51,7 @@ func streamGauges() []gauge {
 
 // exportedStreams returns the queries of the oldest jobs by queue, user, name and query. Of several with the same
 // labels, a stalled one wins.
-func exportedStreams(s *Snapshot) map[[4]string]model.Stream {
+func exportedStreams(s *scrape) map[[4]string]model.Stream {
 	out := map[[4]string]model.Stream{}
 	for i := range s.Cluster.Jobs {
 		job := &s.Cluster.Jobs[i]

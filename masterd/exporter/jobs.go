@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"cmp"
@@ -56,8 +56,8 @@ func namedJobGauges() []gauge {
 	labels := []string{"queue", "user", "name"}
 	// A job has no series if value returns false.
 	job := func(name, help string, value func(j *model.NamedJob) (float64, bool)) gauge {
-		return family(name, help, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
-			for _, j := range s.exportedJobs() {
+		return family(name, help, labels, func(s *scrape, _ Node, set func(float64, ...string)) {
+			for _, j := range s.exportedJobs {
 				if v, ok := value(j); ok {
 					set(v, j.Queue, j.Key.Owner, j.Key.Name)
 				}
@@ -98,9 +98,9 @@ func namedJobGauges() []gauge {
 		job("hearth_schedule_due_since_success", "Due times that have passed since a run last succeeded.",
 			func(j *model.NamedJob) (float64, bool) { return float64(dueSinceSuccess(j)), j.Schedule != nil }),
 		single("hearth_jobs_omitted", "Named jobs that have no series, because there are too many.",
-			func(s *Snapshot, _ Node) float64 { return float64(len(s.NamedJobs) - len(s.exportedJobs())) }),
+			func(s *scrape, _ Node) float64 { return float64(len(s.NamedJobs) - len(s.exportedJobs)) }),
 		single("hearth_notifications_pending", "Events that wait for delivery to a webhook.",
-			func(s *Snapshot, _ Node) (n float64) {
+			func(s *scrape, _ Node) (n float64) {
 				for _, j := range s.NamedJobs {
 					n += float64(len(j.Events))
 				}
@@ -108,14 +108,14 @@ func namedJobGauges() []gauge {
 			}),
 		single("hearth_notifications_dropped",
 			"Events that the cluster has ever dropped, because too many were pending.",
-			func(s *Snapshot, _ Node) float64 { return float64(s.DroppedEvents) }),
+			func(s *scrape, _ Node) float64 { return float64(s.DroppedEvents) }),
 	}
 }
 
 func secondsOf(ms int64) float64 { return float64(ms) / 1000 }
 
-func emitTrouble(s *Snapshot, _ Node, set func(float64, ...string)) {
-	for _, j := range s.exportedJobs() {
+func emitTrouble(s *scrape, _ Node, set func(float64, ...string)) {
+	for _, j := range s.exportedJobs {
 		// A job that its owner has killed, or whose schedule they have deleted, has not recovered but is over.
 		ongoing := map[model.EventKind]bool{
 			model.EventFailed: true, model.EventSkipped: j.Schedule != nil,

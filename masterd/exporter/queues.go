@@ -1,4 +1,4 @@
-package web
+package exporter
 
 import (
 	"cmp"
@@ -70,7 +70,7 @@ func loadGauges(of string, labels []string, loads func(*api.QueuesView) []labele
 	scalar := func(name, help string, value func(l api.LoadView) float64) gauge {
 		fullName := "hearth_" + of + name
 		description := fmt.Sprintf(help, of)
-		return family(fullName, description, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+		return family(fullName, description, labels, func(s *scrape, _ Node, set func(float64, ...string)) {
 			for _, l := range loads(&s.Queues) {
 				set(value(l.LoadView), l.labels...)
 			}
@@ -80,7 +80,7 @@ func loadGauges(of string, labels []string, loads func(*api.QueuesView) []labele
 		labels := append(slices.Clone(labels), "resource")
 		fullName := "hearth_" + of + name
 		description := fmt.Sprintf(help, of)
-		return family(fullName, description, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+		return family(fullName, description, labels, func(s *scrape, _ Node, set func(float64, ...string)) {
 			for _, l := range loads(&s.Queues) {
 				setByResource(set, values(l.LoadView, s.Queues.Total), l.labels)
 			}
@@ -128,7 +128,7 @@ func sharingGauges() []gauge {
 				[]string{"cores", "memory_mib", "resources", "require"}, emitDemand),
 			family("hearth_host_removable",
 				"1 if the host's workers have no process, no hold, no unarchived log and no shuffle output in use.",
-				[]string{"host"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+				[]string{"host"}, func(s *scrape, _ Node, set func(float64, ...string)) {
 					for host, removable := range s.Removable {
 						set(bit(removable), host)
 					}
@@ -136,7 +136,7 @@ func sharingGauges() []gauge {
 		})
 }
 
-func emitDemand(s *Snapshot, _ Node, set func(float64, ...string)) {
+func emitDemand(s *scrape, _ Node, set func(float64, ...string)) {
 	// Different requirements can have the same text, and a duplicate series would fail the scrape.
 	counts := map[[4]string]int{{}: s.Queues.OmittedDemand}
 	for i, d := range s.Queues.Demand { // largest count first
