@@ -21,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/web"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // HTTP limits.
@@ -140,7 +141,7 @@ func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Han
 	handler = m.removal.Redirect(handler, m.deps.ServerTLS != nil, healthPaths())
 	handler = tlsconf.Reverify(handler, m.deps.ServerTLS)
 	if !m.cfg.TokensRequired {
-		handler = web.RequireLocalHost(handler, m.cfg.Advertise)
+		handler = httpserver.RequireLocalHost(handler, m.cfg.Advertise)
 	}
 	if m.deps.ServerTLS != nil && !m.cfg.HTTPCertOptional {
 		open := healthPaths()

@@ -21,7 +21,7 @@ import (
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
-	"github.com/hearthd/hearth/web"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // SparkConfig configures the Spark gateway. The zero value opens no ports.
@@ -149,7 +149,7 @@ func (m *Master) sparkREST() (r gateway.REST) {
 		Service: m.sparkDrivers(needsToken), User: m.access.RESTUser, Ready: knowsLeader, Turns: turns,
 	}
 	if !needsToken {
-		r.Handler = web.RequireLocalHost(r.Handler, m.cfg.Advertise)
+		r.Handler = httpserver.RequireLocalHost(r.Handler, m.cfg.Advertise)
 	}
 	// Anonymous requests must not bypass Spark's own authentication on the RPC port.
 	if needsToken || !m.sparkSecured() {

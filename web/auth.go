@@ -12,24 +12,6 @@ import (
 	"github.com/hearthd/hearth/security/limit"
 )
 
-// contentPolicy forbids inline scripts and styles, external resources and framing.
-const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"form-action 'self'; base-uri 'none'; " + framePolicy
-
-const framePolicy = "frame-ancestors 'none'"
-
-// Harden sets the security headers of every response.
-func Harden(h http.Header) {
-	h.Set("Content-Security-Policy", contentPolicy)
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("X-Frame-Options", "DENY")
-	// With no-referrer, browsers post forms with "Origin: null", which fails the CSRF check over HTTP.
-	h.Set("Referrer-Policy", "same-origin")
-	h.Set("Cross-Origin-Opener-Policy", "same-origin")
-	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	h.Set("Cache-Control", "no-store")
-}
-
 // post registers a handler for POST requests, and protects it against cross-site request forgery.
 // Another port of the same host counts as another origin.
 func (h *Handler) post(path string, next http.Handler) {
@@ -179,7 +161,7 @@ func (h *Handler) openSession(w http.ResponseWriter, r *http.Request, token, nex
 		return err
 	}
 	http.SetCookie(w, h.cookie(r, session))
-	if strings.HasPrefix(next, "/proxy/") { // contentPolicy stops a form's redirects at the proxy's origin
+	if strings.HasPrefix(next, "/proxy/") { // the content policy stops a form's redirects at the proxy's origin
 		w.Header().Set("Refresh", "0; url="+next)
 		plain(w, http.StatusOK, "logged in")
 		return nil

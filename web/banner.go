@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
+	"github.com/hearthd/hearth/web/widget"
 )
 
 // banner serves a page that has nothing but the banner. Pages that are not refreshed as a whole poll it.
@@ -22,11 +23,11 @@ func (s *Snapshot) Health() attention.ClusterHealth { return s.health() }
 func (s *Snapshot) HealthTone() string {
 	switch level := s.health().Level; {
 	case level == attention.Unavailable:
-		return toneFailed
+		return widget.ToneFailed
 	case level == attention.Degraded, s.Cluster.Staleness.CatchingUp:
-		return toneWarning
+		return widget.ToneWarning
 	}
-	return toneHealthy
+	return widget.ToneHealthy
 }
 
 // Alarming reports whether something affects every user, so that every page has the line about health.

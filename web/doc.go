@@ -6,14 +6,14 @@
 //
 // Pages work without JavaScript and load no external resources. With JavaScript they poll, update
 // themselves in place with idiomorph, draw charts with uPlot, and read the color codes of logs with anser. All three
-// are vendored in the static directory.
+// are vendored in package static.
 //
-// Pages show all times in UTC. badge.go chooses the color of each state, and used.go says what a bar means.
+// Pages show all times in UTC. Package widget has the layout, badges and bars, which a worker's status page shares.
 //
 // The paths that submit, schedule, rerun, kill and read logs are defined in proto/api/v1.
 //
 // All changes go through [Actions], with the credentials of the request. [ProxyConfig]
 // describes the reverse proxy for the UIs of Spark drivers.
 //
-// masterd and workerd own the listeners and TLS, and authenticate requests through a [Gate].
+// masterd owns the listeners and TLS, and authenticates requests through a [Gate].
 package web

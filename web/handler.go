@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"errors"
-	"fmt"
 	"html/template"
 	"net/http"
 	"strings"
@@ -13,10 +12,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/metrics"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/web/httpserver"
+	"github.com/hearthd/hearth/web/static"
 )
 
 // Config configures a master's Handler.
@@ -60,7 +60,7 @@ type Config struct {
 type Handler struct {
 	cfg    Config
 	pages  func() map[string]*template.Template // parsed on first use
-	static staticFiles
+	static static.Files
 	mux    *http.ServeMux
 	ended  endedCache
 	failed failedCache
@@ -73,7 +73,7 @@ type Handler struct {
 // New returns a Handler for cfg.
 func New(cfg Config) *Handler {
 	h := &Handler{
-		cfg: cfg, static: loadStatic(),
+		cfg: cfg, static: static.Load(),
 		requests: limit.NewPool("HTTP requests", maxRequests, cfg.Limited),
 		scrapes:  limit.NewPool("scrapes", metrics.MaxScrapes, cfg.Limited),
 		logs:     limit.NewPool("HTTP log reads", maxLogReads, cfg.Limited),
@@ -201,7 +201,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // hardened sets the security headers and the write deadline before it calls next.
 func (h *Handler) hardened(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		Harden(w.Header())
+		httpserver.Harden(w.Header())
 		// Disconnect slow clients. Log streams extend this deadline.
 		err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 		if err != nil && !errors.Is(err, http.ErrNotSupported) {
@@ -297,8 +297,4 @@ func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	_ = api.WriteError(w, api.CodeOf(err), err.Error()) // the client has gone
 }
 
-func plain(w http.ResponseWriter, code int, text string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(code)
-	_, _ = fmt.Fprintln(w, safetext.Lines(text))
-}
+func plain(w http.ResponseWriter, code int, text string) { httpserver.Plain(w, code, text) }

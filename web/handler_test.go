@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 func TestOverview_Content(t *testing.T) {
@@ -192,7 +193,7 @@ func TestPages_ContentSecurityPolicy(t *testing.T) {
 	loads := regexp.MustCompile(`(?:src|<link [^>]*href)="([^"]*)"`)
 	for _, target := range append(everyPage(), "/jobs/none") {
 		w := request(h, http.MethodGet, target)
-		if got := w.Header().Get("Content-Security-Policy"); got != contentPolicy || strings.Contains(got, "unsafe") {
+		if got := w.Header().Get("Content-Security-Policy"); got != httpserver.ContentPolicy || strings.Contains(got, "unsafe") {
 			t.Errorf("%s: policy %q", target, got)
 		}
 		page := w.Body.String()

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/widget"
 )
 
 // Values of the parameter state that select several states. Without the parameter, the list has the active jobs, and
@@ -118,7 +119,8 @@ func jobFacts(job api.JobView) (facts []string) {
 		facts = append(facts, attempt)
 	}
 	if job.Completions > 1 {
-		facts = append(facts, fmt.Sprintf("%s of %s indexes done", number(job.Completed), number(job.Completions)))
+		done, all := widget.Number(job.Completed), widget.Number(job.Completions)
+		facts = append(facts, fmt.Sprintf("%s of %s indexes done", done, all))
 	}
 	return facts
 }
@@ -222,7 +224,7 @@ func usedMemoryOf(job *api.JobView) *float64 {
 	if job.Terminal {
 		return nonZero(job.Footprint.MaxRSSMiB)
 	}
-	return floatOf(job.Used.MemoryMiB)
+	return widget.FloatOf(job.Used.MemoryMiB)
 }
 
 // durationOf returns the time from a job's first placement to its termination, or until now.

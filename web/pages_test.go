@@ -22,10 +22,10 @@ func TestPages_TimesHaveDates(t *testing.T) {
 // A browser draws the charts, so this reads their script.
 func TestPages_ScriptsUseUTC(t *testing.T) {
 	t.Parallel()
-	static := loadStatic()
-	charts := string(static["charts.js"].data)
+	h := handlerOf(newFake())
+	charts := get(t, h, "/static/charts.js")
 	wants(t, charts, `timeZone: "UTC"`, `uPlot.tzDate(new Date(seconds * 1000), "UTC")`, `" UTC"`)
-	lacks(t, charts+string(static["hearth.js"].data), "toLocaleTimeString", "toLocaleDateString([]", "getHours")
+	lacks(t, charts+get(t, h, "/static/hearth.js"), "toLocaleTimeString", "toLocaleDateString([]", "getHours")
 }
 
 func TestPages_ShortNavigationAndDocs(t *testing.T) {

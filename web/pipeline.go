@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/widget"
 )
 
 // This file serves a pipeline's page: a grid with a row for each step and a column for each due time. A schedule
@@ -86,17 +87,17 @@ type look struct{ Words, Class, Mark string }
 func lookOf(status model.DueStatus) look {
 	switch status {
 	case model.DueSucceeded:
-		return look{"succeeded", toneSucceeded, "✓"}
+		return look{"succeeded", widget.ToneSucceeded, "✓"}
 	case model.DueFailed:
-		return look{"failed", toneFailed, "✕"}
+		return look{"failed", widget.ToneFailed, "✕"}
 	case model.DueRunning:
-		return look{"running", tonePending, "▶"}
+		return look{"running", widget.TonePending, "▶"}
 	case model.DueWaiting:
-		return look{"waiting", tonePending, "…"}
+		return look{"waiting", widget.TonePending, "…"}
 	case model.DueNotRun:
 		return look{"not run", "none", "–"}
 	default:
-		return look{"unknown", toneNeutral, "?"}
+		return look{"unknown", widget.ToneNeutral, "?"}
 	}
 }
 

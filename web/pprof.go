@@ -7,27 +7,14 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"net/url"
 	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/web/httpserver"
 )
-
-// PprofPath is the prefix of the paths that [Pprof] serves.
-const PprofPath = "/debug/pprof/"
-
-// Pprof returns the handlers of net/http/pprof. The caller must restrict them to operators.
-func Pprof() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc(PprofPath, pprof.Index)
-	mux.HandleFunc(PprofPath+"cmdline", pprof.Cmdline)
-	mux.HandleFunc(PprofPath+"profile", pprof.Profile)
-	mux.HandleFunc(PprofPath+"trace", pprof.Trace)
-	return mux
-}
 
 // ProfileConfig enables pprof on a master. The master also relays the profiles of workers, which
 // cannot verify tokens.
@@ -56,8 +43,8 @@ func (h *Handler) registerProfiles() {
 			next.ServeHTTP(w, r)
 		})
 	}
-	route("GET "+PprofPath, Pprof())
-	route("GET /workers/{id}"+PprofPath+"{name}", http.HandlerFunc(h.workerProfile))
+	route("GET "+httpserver.PprofPath, httpserver.Pprof())
+	route("GET /workers/{id}"+httpserver.PprofPath+"{name}", http.HandlerFunc(h.workerProfile))
 }
 
 // workerProfile fetches a profile with the master's certificate. It relays no headers: a worker must
@@ -82,7 +69,8 @@ func (c *ProfileConfig) fetch(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	to := url.URL{Scheme: "http", Host: addr, Path: PprofPath + r.PathValue("name"), RawQuery: r.URL.RawQuery}
+	path := httpserver.PprofPath + r.PathValue("name")
+	to := url.URL{Scheme: "http", Host: addr, Path: path, RawQuery: r.URL.RawQuery}
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return c.Dial(ctx, addr) },
 		DisableKeepAlives: true,

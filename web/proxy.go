@@ -21,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // ProxyConfig enables the reverse proxy for the web UIs of Spark drivers at /proxy/APP/.
@@ -74,7 +75,7 @@ func ProxyPath(id model.JobID) string { return "/proxy/" + string(id) }
 func (h *Handler) proxyOnMainPort(w http.ResponseWriter, r *http.Request) {
 	switch _, bearer := bearerOf(r); {
 	case h.cfg.Proxy == nil || h.cfg.Proxy.Port == "":
-		h.serveProxy(w, r, http.Header{policyHeader: {framePolicy}})
+		h.serveProxy(w, r, http.Header{policyHeader: {httpserver.FramePolicy}})
 	case bearer:
 		// API clients drop their token on a redirect. They run no scripts, and the sandbox ensures it.
 		h.serveProxy(w, r, inertHeaders())
@@ -186,7 +187,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 			ModifyResponse: func(resp *http.Response) error { return target.rewriteResponse(resp, policy) },
 			ErrorLog:       h.cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 			ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-				Harden(w.Header())
+				httpserver.Harden(w.Header())
 				problem := fmt.Sprintf("cannot load the UI of application %s: %v", r.PathValue("id"), err)
 				plain(w, http.StatusBadGateway, problem)
 			},

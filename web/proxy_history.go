@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // WaitingError is a sentence that says what a finished application's Spark UI is waiting for.
@@ -29,7 +30,7 @@ const waitingText = `<h2>Opening the Spark UI of %s</h2><p id="waiting" role="st
 
 // showOpeningPage writes openingPage with body, which is HTML.
 func showOpeningPage(w http.ResponseWriter, code int, body string) {
-	w.Header().Set(policyHeader, "default-src 'none'; style-src 'unsafe-inline'; "+framePolicy)
+	w.Header().Set(policyHeader, "default-src 'none'; style-src 'unsafe-inline'; "+httpserver.FramePolicy)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(code)
 	_, _ = fmt.Fprintln(w, openingPage+body)

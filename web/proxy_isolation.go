@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // All proxied UIs share one origin, so a script can read any of them to whose window it has a handle. Two rules
@@ -31,7 +32,7 @@ const policyHeader = "Content-Security-Policy"
 func confinedHeaders(id model.JobID) http.Header {
 	const inline = " 'unsafe-inline' 'unsafe-eval' data:"
 	policy := "default-src *:*" + ProxyPath(id) + "/" + inline + ", default-src 'self'" + inline +
-		"; child-src 'none'; object-src 'none'; form-action 'self'; " + framePolicy +
+		"; child-src 'none'; object-src 'none'; form-action 'self'; " + httpserver.FramePolicy +
 		"; sandbox allow-scripts allow-same-origin allow-forms allow-downloads"
 	return http.Header{
 		policyHeader:    {policy},
@@ -44,7 +45,9 @@ func confinedHeaders(id model.JobID) http.Header {
 
 // inertHeaders is for responses that are not meant to be shown as a page. If one is, it has no scripts and an
 // origin of its own.
-func inertHeaders() http.Header { return http.Header{policyHeader: {"sandbox; " + framePolicy}} }
+func inertHeaders() http.Header {
+	return http.Header{policyHeader: {"sandbox; " + httpserver.FramePolicy}}
+}
 
 // hasFetchMetadata is false over plain HTTP, except on loopback, and in old browsers. Browsers that send these
 // headers also enforce Cross-Origin-Opener-Policy.

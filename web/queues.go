@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"math"
 	"net/http"
 	"slices"
 
@@ -43,11 +42,6 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 
 func (h *Handler) v1Queues(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
 	return writeJSON(w, s.Queues)
-}
-
-// sharePercent converts a fraction to a whole percentage. A small share is not rounded to zero.
-func sharePercent(share float64) int {
-	return int(max(math.Round(share*100), min(1, math.Ceil(share))))
 }
 
 // quotaText formats the limits of a queue or user. It returns "" if there are none.

@@ -1,8 +1,8 @@
 package web
 
 import (
-	"bytes"
 	"cmp"
+	"embed"
 	"encoding/json"
 	"fmt"
 	"html/template"
@@ -18,7 +18,12 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/static"
+	"github.com/hearthd/hearth/web/widget"
 )
+
+//go:embed templates
+var templateFS embed.FS
 
 // frame is the input of the layout template.
 type frame struct {
@@ -26,9 +31,8 @@ type frame struct {
 	Nav   string // the page, or the list that it belongs to
 	// Snap is nil on pages that show no cluster state.
 	Snap *Snapshot
-	// Bare omits navigation and live updates. Reload refreshes the page every few seconds.
-	Bare   bool
-	Reload bool
+	// Bare omits navigation and live updates.
+	Bare bool
 	// Still keeps a page that is costly to build from refreshing itself. Only its banner stays current.
 	Still bool
 	// Alarms are the details that the banner adds for those who watch over the cluster.
@@ -76,7 +80,7 @@ type errorBody struct {
 	Heading, Back string
 }
 
-// render writes a page. It buffers the output so that a template error yields a clean 500.
+// render writes a page.
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name string, f frame) {
 	if _, err := r.Cookie(cookieName(r)); err == nil {
 		f.Login = readerOf(r)
@@ -86,26 +90,20 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name 
 	}
 	f.Viewer, f.Direct = readerOf(r), h.cfg.PublicURL == "" && !forwarded(r)
 	f.SignOn = h.cfg.SignOn != nil
-	var b bytes.Buffer
-	if err := h.pages()[name].ExecuteTemplate(&b, "layout", f); err != nil {
+	if err := widget.Render(w, code, h.pages()[name], f); err != nil {
 		h.cfg.Logger.Error("failed to render page", "page", name, "err", err)
-		plain(w, http.StatusInternalServerError, "failed to render page; see the server log")
-		return
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.WriteHeader(code)
-	_, _ = safetext.NewWriter(w).Write(b.Bytes())
 }
 
 // loadPages parses one template set per page. It panics if an embedded template is invalid.
-func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Template {
-	base := template.New("").Funcs(functions(static, secure, proxied))
-	base = template.Must(base.ParseFS(templateFS, "templates/layout.html", "templates/parts.html"))
+func loadPages(assets static.Files, secure, proxied bool) map[string]*template.Template {
+	base := widget.Templates(assets).Funcs(functions(secure, proxied))
+	base = template.Must(base.ParseFS(templateFS, "templates/frame.html", "templates/parts.html"))
 	base = template.Must(base.ParseFS(templateFS, "templates/charts.html"))
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
 		"overview", "jobs", "job", "log", "search", "schedules", "schedule", "workers", "worker", "queues", "usage",
-		"masters", "secrets", "users", "error", "banner", "login", "signin", "self", "pipeline", "run",
+		"masters", "secrets", "users", "error", "banner", "login", "signin", "pipeline", "run",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
@@ -127,25 +125,23 @@ func replaceIDs(text string, names map[string]string) string {
 	})
 }
 
-func functions(static staticFiles, secure, proxied bool) template.FuncMap {
+func functions(secure, proxied bool) template.FuncMap {
 	return template.FuncMap{
 		"named":     func(text any, s *Snapshot) string { return replaceIDs(fmt.Sprint(text), s.names()) },
 		"phrases":   phrasesOf,
-		"asset":     static.url,
 		"ago":       ago,
 		"date":      date,
 		"overaday":  func(at string, s *Snapshot) bool { return s.Taken.Sub(timeOr(at, s.Taken)) > 24*time.Hour },
 		"lasted":    lasted,
 		"duration":  func(job api.JobView, s *Snapshot) string { return span(durationOf(&job, s.Taken)) },
-		"memory":    memory,
 		"bytes":     byteSize,
-		"number":    number,
+		"number":    widget.Number,
 		"uiurl":     func(addr string) template.URL { return uiURL(addr, secure) },
 		"label":     labelText,
 		"historyui": historyLink,
 		"sparkui":   func(a api.JobView) string { return sparkUILink(a, proxied) },
 		"short":     func(id any) string { return short(fmt.Sprint(id)) },
-		"share":     sharePercent,
+		"share":     widget.SharePercent,
 		"limit":     quotaText,
 		"isdriver":  model.IsDriver,
 		"process":   processName,
@@ -162,8 +158,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"exitcode":  model.FormatExitCode,
 		"waited":    func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
 
-		"tone":         func(state any) string { return tone(fmt.Sprint(state)) },
-		"statebadge":   stateBadge,
+		"tone":         func(state any) string { return widget.Tone(fmt.Sprint(state)) },
 		"jobbadge":     jobBadge,
 		"processbadge": processBadge,
 		"workerbadge":  workerBadge,
@@ -172,9 +167,6 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"exact":        model.FormatMs,
 
 		"workercores":  workerCores,
-		"usedcores":    usedCores,
-		"usedmemory":   usedMemory,
-		"useddisk":     usedDisk,
 		"processcores": processCores,
 		"meancores":    meanCores,
 		"meanmemory":   meanMemory,
@@ -270,33 +262,12 @@ func percent(part, whole int64) int {
 	return int(min(100, max(0, part*100/whole)))
 }
 
-// memory formats a MiB value in the largest suitable unit.
-func memory(v int64) string {
-	mib := float64(v)
-	switch {
-	case mib >= 1<<20:
-		return strconv.FormatFloat(mib/(1<<20), 'f', 1, 64) + " TiB"
-	case mib >= 1<<10:
-		return strings.TrimSuffix(strconv.FormatFloat(mib/(1<<10), 'f', 1, 64), ".0") + " GiB"
-	}
-	return strconv.FormatFloat(mib, 'f', 0, 64) + " MiB"
-}
-
 // byteSize formats the size of a part of a log, rounded down.
 func byteSize(n int64) string {
 	if n < 1<<20 {
 		return fmt.Sprintf("%d KiB", n>>10)
 	}
-	return memory(n >> 20)
-}
-
-// number groups digits by thousands.
-func number(v any) string {
-	s := fmt.Sprint(v)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "\u202f" + s[i:]
-	}
-	return s
+	return widget.Memory(n >> 20)
 }
 
 // uiURL returns the URL of the web UI at addr.

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/web/widget"
 )
 
 // SnapshotCache shares one recent Snapshot between all requests. It is safe for concurrent use;
@@ -150,7 +151,7 @@ func (t Totals) WorkersAway() string {
 	for _, state := range model.WorkerStates() {
 		expected := state == model.WorkerAlive || state == model.WorkerLeft
 		if t.Workers[state] > 0 && !expected {
-			list = append(list, number(t.Workers[state])+" "+strings.ToLower(string(state)))
+			list = append(list, widget.Number(t.Workers[state])+" "+strings.ToLower(string(state)))
 		}
 	}
 	return strings.Join(list, ", ")

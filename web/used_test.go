@@ -7,20 +7,29 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/web/widget"
 )
+
+// figure returns a Figure from its texts and the lengths of its bar.
+func figure(used, allocated, capacity, note string, usedPercent, allocatedPercent, capacityPercent int) widget.Figure {
+	return widget.Figure{
+		Used: used, Allocated: allocated, Capacity: capacity, Note: note,
+		UsedPercent: usedPercent, AllocatedPercent: allocatedPercent, CapacityPercent: capacityPercent,
+	}
+}
 
 func TestUsedFigure_BesideAllocation(t *testing.T) {
 	t.Parallel()
 	exited := api.ExecutorView{Terminal: true, Cores: 2, CPUMs: 5000, PlacedAt: "2026-11-30T11:59:00Z", EndedAt: "2026-11-30T11:59:10Z"}
-	for name, tc := range map[string]struct{ got, want usedFigure }{
-		"a part":       {usedCores(api.UsedView{Cores: new(1.5)}, 6, 0), usedFigure{"1.50", "6", "", "", "", 25, 100, 0}},
-		"idle":         {usedCores(api.UsedView{Cores: new(0.0)}, 6, 0), usedFigure{"0", "6", "", "", "", 0, 100, 0}},
-		"idle cluster": {usedCores(api.UsedView{Cores: new(0.0)}, 2, 8), usedFigure{"0", "2", "8", "", "", 0, 25, 100}},
-		"borrowing":    {usedMemory(api.UsedView{MemoryMiB: new(int64(2048))}, 512, 0), usedFigure{"2 GiB", "512 MiB", "", "", "", 100, 25, 0}},
-		"not measured": {usedCores(api.UsedView{Note: "no procfs"}, 6, 0), usedFigure{"", "6", "", "no procfs", "", 0, 100, 0}},
-		"no record":    {processCores(api.ExecutorView{Terminal: true, Cores: 1}), usedFigure{"", "1", "", "not measured", "", 0, 100, 0}},
-		"exited":       {processCores(exited), usedFigure{"0.50", "2", "", "", "", 25, 100, 0}},
-		"disk":         {usedDisk(api.UsedView{DiskMiB: new(int64(3))}), usedFigure{Used: "3 MiB"}},
+	for name, tc := range map[string]struct{ got, want widget.Figure }{
+		"a part":       {widget.UsedCores(api.UsedView{Cores: new(1.5)}, 6, 0), figure("1.50", "6", "", "", 25, 100, 0)},
+		"idle":         {widget.UsedCores(api.UsedView{Cores: new(0.0)}, 6, 0), figure("0", "6", "", "", 0, 100, 0)},
+		"idle cluster": {widget.UsedCores(api.UsedView{Cores: new(0.0)}, 2, 8), figure("0", "2", "8", "", 0, 25, 100)},
+		"borrowing":    {widget.UsedMemory(api.UsedView{MemoryMiB: new(int64(2048))}, 512, 0), figure("2 GiB", "512 MiB", "", "", 100, 25, 0)},
+		"not measured": {widget.UsedCores(api.UsedView{Note: "no procfs"}, 6, 0), figure("", "6", "", "no procfs", 0, 100, 0)},
+		"no record":    {processCores(api.ExecutorView{Terminal: true, Cores: 1}), figure("", "1", "", "not measured", 0, 100, 0)},
+		"exited":       {processCores(exited), figure("0.50", "2", "", "", 25, 100, 0)},
+		"disk":         {widget.UsedDisk(api.UsedView{DiskMiB: new(int64(3))}), widget.Figure{Used: "3 MiB"}},
 	} {
 		if diff := cmp.Diff(tc.want, tc.got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)

@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/api/attention"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web/widget"
 )
 
 // shownStates lists the results of api.ExecutorView.ShownState.
@@ -70,7 +71,7 @@ func counted(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}
-	return number(n) + " " + noun
+	return widget.Number(n) + " " + noun
 }
 
 // amount formats cores, memory and named resources. It returns "" if there are none.
@@ -80,7 +81,7 @@ func amount(a api.AmountView) string {
 		list = append(list, counted(a.Cores, "core"))
 	}
 	if a.MemoryMiB > 0 {
-		list = append(list, memory(a.MemoryMiB))
+		list = append(list, widget.Memory(a.MemoryMiB))
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Resources)) {
 		list = append(list, fmt.Sprintf("%s × %d", name, a.Resources[name]))

@@ -94,7 +94,6 @@ func HearthRules() Rules {
 			{"workerd/admin", "workerd/supervisor", "the status includes a process identity"},
 			{"test/testcluster", "test/support/duetest", "chaos checks a schedule"},
 			{"test/e2e", "test/e2e/history", "the harness records and checks histories"},
-			{"workerd/admin", "web", "serves the web UI"},
 			{"cmd/internal/cli", "cmd/internal/cli/job", "the root assembles the command tree"},
 			{"cmd/internal/cli", "cmd/internal/cli/schedule", "the root assembles the command tree"},
 			{"cmd/internal/cli", "cmd/internal/cli/spark", "the root assembles the command tree"},
@@ -331,6 +330,9 @@ func layers() map[string]Layer {
 		"test/support/teststate":     {top, "replicated state and callers for unit tests"},
 		"test/support/testtier":      {0, "divides tests into short and long"},
 		"web":                        {5, "a master's web UI and JSON API"},
+		"web/httpserver":             {1, "what the HTTP servers of masters and workers share"},
+		"web/static":                 {2, "style sheets, scripts and the icon"},
+		"web/widget":                 {3, "the layout, badges and bars of pages"},
 		"wire":                       {0, "messages between daemons"},
 		"workerd":                    {6, "worker daemon: wires supervisor, gossip, rpc"},
 		"workerd/account":            {5, "the Unix accounts of processes"},
@@ -366,7 +368,7 @@ func bans() []Ban {
 			"internal/...",
 			[]string{
 				"api", "wire", "model/...", "config", "security/...", "client", "rpc/...", "fsm/...", "scheduler/...",
-				"spark/...", "gossip", "web", "masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/...",
+				"spark/...", "gossip", "web/...", "masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/...",
 			},
 			false, "internal holds only leaves",
 		},
@@ -416,6 +418,7 @@ func bans() []Ban {
 
 		{"masterd/...", []string{"workerd/...", "executor/..."}, false, "masters reach workers only by RPC and never handle tasks"},
 		{"workerd/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "masterd/..."}, false, "only masters hold cluster state and schedule"},
+		{"workerd/...", []string{"web"}, false, "that is the UI of a master; what workers share with it is in metrics and below web"},
 		{
 			"workerd/supervisor/...",
 			[]string{"rpc/...", "gossip", "config", "google.golang.org/grpc/..."},

@@ -23,7 +23,8 @@ import (
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/web"
+	"github.com/hearthd/hearth/web/httpserver"
+	"github.com/hearthd/hearth/web/static"
 )
 
 const (
@@ -79,10 +80,9 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	w := &HTTPServer{log: log, worker: cfg.Worker, logs: cfg.Logs}
 	w.port = limit.Port{Name: "HTTP", Conns: limit.OpenFiles() / httpShare, Observe: cfg.Limited}
 	mux := http.NewServeMux()
-	self := func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Hostname, cfg.Version) }
-	pages := web.NewWorkerPages(self, conf != nil, log)
-	mux.Handle("GET /{$}", w.private(model.RoleViewer, pages.ServeHTTP))
-	mux.Handle("GET /static/{name}", pages)
+	assets := static.Load()
+	mux.Handle("GET /{$}", w.private(model.RoleViewer, servePage(cfg, assets)))
+	mux.Handle("GET /static/{name}", assets)
 	evenIfTokensRequired := func() bool { return true }
 	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, evenIfTokensRequired, useMasterUI))
 	mux.HandleFunc("GET /healthz", func(rw http.ResponseWriter, _ *http.Request) { respond(rw, http.StatusOK, "ok") })
@@ -90,8 +90,8 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	mux.HandleFunc("GET /json", w.private(model.RoleViewer, w.status))
 	// A worker cannot tell who owns an executor, so only operators may read logs here.
 	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(model.RoleOperator, w.readLog))
-	pprof := requireRole(model.RoleOperator, web.Pprof().ServeHTTP, w.worker.TokensOptional, useMasterRelay)
-	mux.HandleFunc("GET "+web.PprofPath, pprof)
+	pprof := requireRole(model.RoleOperator, httpserver.Pprof().ServeHTTP, w.worker.TokensOptional, useMasterRelay)
+	mux.HandleFunc("GET "+httpserver.PprofPath, pprof)
 	handler := tlsconf.Reverify(hardened(mux), conf)
 	if !cfg.CertOptional {
 		handler = tlsconf.RequireClientCert(handler, "/healthz", "/readyz")
@@ -100,7 +100,7 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	outer.Handle("/", handler)
 	outer.Handle("GET /link/logs/{app}/{executor}/{stream}", hardened(logLink(cfg)))
 	w.server = &http.Server{
-		Handler: web.RequireLocalHost(outer, cfg.Advertise), TLSConfig: tlsconf.Optional(conf),
+		Handler: httpserver.RequireLocalHost(outer, cfg.Advertise), TLSConfig: tlsconf.Optional(conf),
 		ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout, MaxHeaderBytes: maxHTTPHeader,
 		ReadTimeout: httpTimeout, WriteTimeout: httpTimeout,
 		ConnState: limit.ConnState(tlsconf.NewRejectionLog(log).ConnState),
@@ -168,35 +168,9 @@ func useMasterRelay(r *http.Request) string {
 // hardened adds security headers. All routes are GET, so no CSRF protection is needed.
 func hardened(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		web.Harden(rw.Header())
+		httpserver.Harden(rw.Header())
 		next.ServeHTTP(rw, r)
 	})
-}
-
-// self returns the data for the web UI.
-func (w *HTTPServer) self(ctx context.Context, hostname, version string) (web.WorkerSelf, error) {
-	s, err := w.worker.Status(ctx)
-	if err != nil {
-		return web.WorkerSelf{}, err
-	}
-	self := web.WorkerSelf{
-		ID: string(s.Worker), Hostname: hostname, Version: version, Leader: s.Leader, State: "serving",
-		Cores: s.Offer.Cores, MemoryMiB: s.Offer.MemoryMiB, HostUsed: s.HostUsed, Fault: s.StatsFault,
-	}
-	switch {
-	case s.Stopping:
-		self.State = "stopping"
-	case s.Restarting:
-		self.State = "restarting"
-	case s.Leader == "":
-		self.State = "no leader"
-	}
-	for _, e := range s.Executors {
-		self.Executors = append(self.Executors, web.WorkerExecutor{
-			Ref: e.ID, State: e.State, PID: e.PID, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Used: e.Used,
-		})
-	}
-	return self, nil
 }
 
 // Run serves on l until ctx is canceled.

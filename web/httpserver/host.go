@@ -1,4 +1,4 @@
-package web
+package httpserver
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ func RequireLocalHost(next http.Handler, advertise string) http.Handler {
 		known := strings.EqualFold(host, advertise) || strings.EqualFold(host, machine)
 		plainLoopback := r.TLS == nil && local != nil && isLoopback(local)
 		if plainLoopback && isDomain(host) && !known {
-			plain(w, http.StatusMisdirectedRequest, fmt.Sprintf(
+			Plain(w, http.StatusMisdirectedRequest, fmt.Sprintf(
 				"host %q is not a name of this machine: use http://%s, "+
 					"and make a reverse proxy send that address as the Host header", host, local))
 			return

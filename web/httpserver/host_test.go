@@ -1,15 +1,16 @@
-package web
+package httpserver
 
 import (
 	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 )
 
 func TestRequireLocalHost_RejectsForeignDomainsOnLoopback(t *testing.T) {
-	h := RequireLocalHost(handlerOf(newFake()), "m1.example.org")
+	h := RequireLocalHost(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), "m1.example.org")
 	for _, tc := range []struct {
 		host, local string
 		tls         *tls.ConnectionState
@@ -27,10 +28,10 @@ func TestRequireLocalHost_RejectsForeignDomainsOnLoopback(t *testing.T) {
 		{"alias.example.org", "10.0.0.1", nil, http.StatusOK},
 		{"alias.example.org", "127.0.0.1", &tls.ConnectionState{}, http.StatusOK},
 	} {
-		w := request(h, http.MethodGet, "/v1/jobs", func(r *http.Request) {
-			*r = *r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(tc.local)}))
-			r.Host, r.TLS = tc.host, tc.tls
-		})
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(tc.local)})
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/jobs", http.NoBody)
+		r.Host, r.TLS = tc.host, tc.tls
+		h.ServeHTTP(w, r)
 		if w.Code != tc.want {
 			t.Errorf("Host %s on %s: status %d, want %d", tc.host, tc.local, w.Code, tc.want)
 		}
