@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/proc"
 )
 
@@ -73,11 +74,11 @@ func Start(dir, name string, cmd *exec.Cmd) (*Process, error) {
 
 // Await blocks until the process has written the given endpoint file. If the process exits or ctx
 // is done first, the error includes the tail of the log.
-func (p *Process) Await(ctx context.Context, file string) (Endpoints, error) {
+func (p *Process) Await(ctx context.Context, file string) (endpointfile.Endpoints, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		e, err := ReadEndpoints(p.DataDir, file, p.ID.PID)
+		e, err := endpointfile.Read(p.DataDir, file, p.ID.PID)
 		if err == nil {
 			return e, nil
 		}

@@ -11,7 +11,7 @@ func TestMacOS_LinksNoDaemonAndNothingForLinux(t *testing.T) {
 	banned := []string{
 		"web/...", "metrics", "masterd/...", "workerd/...", "raftnode/...", "gossip", "executor",
 		"cmd/internal/cli/daemon", "cmd/internal/cli/dev", "cmd/internal/demo", "cmd/internal/install", "cmd/localcluster",
-		"internal/cgroup", "internal/dirtree", "internal/proc", "internal/unixsocket",
+		"internal/cgroup", "internal/dirtree", "internal/endpointfile", "internal/proc", "internal/unixsocket",
 		"github.com/opencontainers/cgroups/...", "github.com/prometheus/procfs/...",
 	}
 	isBanned := func(name string) bool {

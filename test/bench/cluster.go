@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/retry"
 )
 
@@ -87,7 +88,7 @@ func stopAll(list []*localcluster.Process) {
 }
 
 // await waits up to startLimit for a daemon's endpoint file.
-func await(ctx context.Context, p *localcluster.Process, file string) (localcluster.Endpoints, error) {
+func await(ctx context.Context, p *localcluster.Process, file string) (endpointfile.Endpoints, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, startLimit, fmt.Errorf("timed out after %s", startLimit))
 	defer cancel()
 	return p.Await(ctx, file)
@@ -139,7 +140,7 @@ func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
 			return c, err
 		}
 		if n == 0 {
-			endpoints, err := await(ctx, p, localcluster.ListeningFile)
+			endpoints, err := await(ctx, p, endpointfile.Listening)
 			if err != nil {
 				return c, err
 			}
@@ -147,7 +148,7 @@ func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
 		}
 	}
 	for _, p := range c.procs {
-		endpoints, err := await(ctx, p, localcluster.ReadyFile)
+		endpoints, err := await(ctx, p, endpointfile.Ready)
 		if err != nil {
 			return c, err
 		}
@@ -174,7 +175,7 @@ func (c *cluster) startWorker(ctx context.Context, cores int) error {
 		"--masters", strings.Join(c.grpc, ","), "--join", c.serf, "--cores", strconv.Itoa(cores), "--memory", "2g",
 	))
 	if err == nil {
-		_, err = await(ctx, w, localcluster.ReadyFile)
+		_, err = await(ctx, w, endpointfile.Ready)
 	}
 	return err
 }

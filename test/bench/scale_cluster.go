@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
@@ -256,7 +257,7 @@ func (s *scaleRun) failOver(ctx context.Context) error {
 		return err
 	}
 	old := s.cluster.procs[leader]
-	endpoints, err := await(ctx, old, localcluster.ReadyFile)
+	endpoints, err := await(ctx, old, endpointfile.Ready)
 	if err != nil {
 		return err
 	}
@@ -289,7 +290,7 @@ func (s *scaleRun) failOver(ctx context.Context) error {
 }
 
 // restartMaster starts a killed master on its old ports and waits until it has caught up.
-func (s *scaleRun) restartMaster(ctx context.Context, i int, old localcluster.Endpoints) error {
+func (s *scaleRun) restartMaster(ctx context.Context, i int, old endpointfile.Endpoints) error {
 	want, err := s.client.Staleness(ctx)
 	if err != nil {
 		return err
@@ -305,7 +306,7 @@ func (s *scaleRun) restartMaster(ctx context.Context, i int, old localcluster.En
 		return err
 	}
 	procs[i], s.cluster.procs = p, procs
-	if _, err := await(ctx, p, localcluster.ReadyFile); err != nil {
+	if _, err := await(ctx, p, endpointfile.Ready); err != nil {
 		return err
 	}
 	c, err := client.New(client.Config{Masters: []string{old.GRPC}, Principal: "bench"})

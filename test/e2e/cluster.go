@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/dirtree"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -71,7 +71,7 @@ func (s Size) sparkArgs() []string {
 
 // Node is one daemon.
 type Node struct {
-	localcluster.Endpoints
+	endpointfile.Endpoints
 	Leader bool // when the cluster started
 	Name   string
 	Proc   Proc
@@ -201,7 +201,7 @@ func (c *Cluster) RestartWith(t testing.TB, old *Node, flags ...string) *Node {
 // Launch is Restart without the wait.
 func (c *Cluster) Launch(t testing.TB, old *Node) *Node {
 	t.Helper()
-	return c.launchOn(t, old, localcluster.Endpoints{})
+	return c.launchOn(t, old, endpointfile.Endpoints{})
 }
 
 // LaunchOnSamePorts is Launch with the daemon's previous ports.
@@ -211,7 +211,7 @@ func (c *Cluster) LaunchOnSamePorts(t testing.TB, old *Node) *Node {
 }
 
 // launchOn uses the ports of at. The kernel assigns those that are missing.
-func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *Node {
+func (c *Cluster) launchOn(t testing.TB, old *Node, at endpointfile.Endpoints) *Node {
 	t.Helper()
 	port := func(addr string) string {
 		if _, p, err := net.SplitHostPort(addr); err == nil {
@@ -293,7 +293,7 @@ func (c *Cluster) AwaitReady(t testing.TB, n *Node) {
 	t.Helper()
 	id := n.ID
 	took := Eventually(t, SettleWithin, n.Name+" is ready again", func() string {
-		where, err := localcluster.ReadEndpoints(c.DataDir(n), localcluster.ReadyFile, n.Proc.PID)
+		where, err := endpointfile.Read(c.DataDir(n), endpointfile.Ready, n.Proc.PID)
 		if err != nil {
 			return err.Error()
 		}
@@ -430,7 +430,7 @@ func (c *Cluster) dumpLogs(t *testing.T) {
 // UnmarshalJSON decodes a node from the output of hearth demo.
 func (n *Node) UnmarshalJSON(data []byte) error {
 	var shape struct {
-		localcluster.Endpoints
+		endpointfile.Endpoints
 		Leader bool `json:"leader"`
 	}
 	if err := json.Unmarshal(data, &shape); err != nil {

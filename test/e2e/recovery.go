@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 )
 
 // RejoinWithin is the time allowed for a wiped master to become a voter again.
@@ -38,7 +38,7 @@ func (c *Cluster) ReplaceMasters(t *testing.T, dead []*Node) {
 func (c *Cluster) awaitNew(t testing.TB, n *Node) {
 	t.Helper()
 	Eventually(t, RejoinWithin, n.Name+" is ready", func() string {
-		where, err := localcluster.ReadEndpoints(c.DataDir(n), localcluster.ReadyFile, n.Proc.PID)
+		where, err := endpointfile.Read(c.DataDir(n), endpointfile.Ready, n.Proc.PID)
 		if err != nil {
 			return err.Error()
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 )
@@ -58,12 +59,12 @@ func (c *cluster) start(ctx context.Context) error {
 			return err
 		}
 		if n == 0 { // the others join it, and its port is only known once it is listening
-			if err := c.masters[0].await(ctx, localcluster.ListeningFile); err != nil {
+			if err := c.masters[0].await(ctx, endpointfile.Listening); err != nil {
 				return err
 			}
 		}
 	}
-	if err := awaitAll(ctx, c.masters, localcluster.ListeningFile); err != nil {
+	if err := awaitAll(ctx, c.masters, endpointfile.Listening); err != nil {
 		return err
 	}
 	for n := range c.cfg.Workers {
@@ -149,10 +150,10 @@ func awaitAll(ctx context.Context, nodes []*node, file string) error {
 
 // awaitReady waits until every master is a voter and every worker is ALIVE.
 func (c *cluster) awaitReady(ctx context.Context) error {
-	if err := awaitAll(ctx, c.masters, localcluster.ReadyFile); err != nil {
+	if err := awaitAll(ctx, c.masters, endpointfile.Ready); err != nil {
 		return err
 	}
-	if err := awaitAll(ctx, c.workers, localcluster.ReadyFile); err != nil {
+	if err := awaitAll(ctx, c.workers, endpointfile.Ready); err != nil {
 		return err
 	}
 	if err := c.save(); err != nil {

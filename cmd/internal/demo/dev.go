@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/portprobe"
 	"github.com/hearthd/hearth/internal/timezone"
 	"github.com/hearthd/hearth/model"
@@ -222,7 +223,7 @@ func (c *cluster) restart(ctx context.Context, n *node) error {
 	}
 	n.Process = again.Process
 	if i >= 0 { // another program may have taken a port
-		if err := n.await(ctx, localcluster.ListeningFile); err != nil {
+		if err := n.await(ctx, endpointfile.Listening); err != nil {
 			return err
 		}
 	}
@@ -232,7 +233,7 @@ func (c *cluster) restart(ctx context.Context, n *node) error {
 
 // keepPorts returns the variables with which a master listens at e again. With --port 0, it would otherwise get ports
 // that neither the login nor a notebook knows.
-func keepPorts(e localcluster.Endpoints) (env []string) {
+func keepPorts(e endpointfile.Endpoints) (env []string) {
 	for key, addr := range map[string]string{
 		"network.grpc_port": e.GRPC, "network.http_port": e.HTTP,
 		"network.raft_port": e.Raft, "network.serf_port": e.Serf,

@@ -7,13 +7,14 @@ import (
 	"syscall"
 
 	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 )
 
 // node is a master or worker process of the demo.
 type node struct {
 	*localcluster.Process
 	sec       *security
-	endpoints localcluster.Endpoints
+	endpoints endpointfile.Endpoints
 	killed    bool // deliberately, by the demo
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
@@ -38,7 +38,7 @@ func testConfig(t *testing.T) Config {
 
 func TestNode_EarlyExitShowsLog(t *testing.T) {
 	n := shell(t, testConfig(t), "master-1", "echo port taken >&2; exit 1")
-	err := n.await(t.Context(), localcluster.ReadyFile)
+	err := n.await(t.Context(), endpointfile.Ready)
 	if err == nil || !strings.Contains(err.Error(), "port taken") || !strings.Contains(err.Error(), n.LogPath) {
 		t.Errorf("got error %v, want the log tail and path", err)
 	}
@@ -49,7 +49,7 @@ func TestNode_AwaitAndKill(t *testing.T) {
 	n := shell(t, testConfig(t), "worker-1", `printf '{"id":"w","pid":%d}' $$ >"$1"/tmp; mv "$1"/tmp "$1"/ready.json; exec sleep 60`)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	if err := n.await(ctx, localcluster.ReadyFile); err != nil {
+	if err := n.await(ctx, endpointfile.Ready); err != nil {
 		t.Fatal(err)
 	}
 	if n.endpoints.ID != "w" || !n.Running() || !procID(n.ID).alive() {

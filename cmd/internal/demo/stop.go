@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/jsonfile"
 )
 
 const (
@@ -41,7 +41,7 @@ func (c *cluster) save() error {
 	for _, n := range slices.Concat(c.masters, c.workers) {
 		s.Nodes = append(s.Nodes, savedNode{procID: procID(n.ID), Name: n.Name, ID: n.endpoints.ID})
 	}
-	return localcluster.WriteJSON(filepath.Join(c.cfg.Dir, stateFile), s)
+	return jsonfile.Write(filepath.Join(c.cfg.Dir, stateFile), s)
 }
 
 // Stop shuts down the demo running in dir and waits for all its processes to exit. It keeps data
@@ -63,7 +63,7 @@ func Stop(ctx context.Context, dir string) error {
 
 func loadState(dir string) (savedState, error) {
 	var s savedState
-	err := localcluster.ReadJSON(filepath.Join(dir, stateFile), &s)
+	err := jsonfile.Read(filepath.Join(dir, stateFile), &s)
 	return s, err
 }
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -34,13 +34,13 @@ func runsOldBinary(pid int) bool {
 // hasJoined reports whether a running master has ever been a member of a cluster. Unlike /readyz, that does not
 // depend on a leader at this moment.
 func (in *installer) hasJoined(pid int) bool {
-	_, err := localcluster.ReadEndpoints(in.Layout.dataDir(tlsconf.RoleMaster), localcluster.ReadyFile, pid)
+	_, err := endpointfile.Read(in.Layout.dataDir(tlsconf.RoleMaster), endpointfile.Ready, pid)
 	return err == nil
 }
 
 // restartMaster restarts the master's unit once the other masters have a quorum without it. It then waits until the
 // master is ready again, so that the caller may go on to the next host.
-func (in *installer) restartMaster(ctx context.Context, self string, e localcluster.Endpoints) error {
+func (in *installer) restartMaster(ctx context.Context, self string, e endpointfile.Endpoints) error {
 	const role = tlsconf.RoleMaster
 	member := in.hasJoined(e.PID)
 	if member {
@@ -94,7 +94,7 @@ func poll(ctx context.Context, timeout time.Duration, check func() error) error 
 
 // checkQuorum returns nil if the cluster keeps its quorum without this host's master. It asks the leader for the
 // voters, because the bundle may be out of date. The master's certificate authenticates that request.
-func (in *installer) checkQuorum(ctx context.Context, e localcluster.Endpoints) error {
+func (in *installer) checkQuorum(ctx context.Context, e endpointfile.Endpoints) error {
 	conf := config.ClientConfig{Masters: []string{e.GRPC}, TLS: in.master.TLS}
 	c, err := client.Open(conf, nil, hclog.NewNullLogger(), nil) //nolint:contextcheck // the client lasts until Close
 	if err != nil {

@@ -18,9 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/cmd/internal/bundle"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/endpointfile"
+	"github.com/hearthd/hearth/internal/jsonfile"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -55,14 +56,14 @@ func (l Layout) daemonFlags(role tlsconf.Role) []string {
 // endpointsFile is written by a daemon each time that it starts.
 func (l Layout) endpointsFile(role tlsconf.Role) string {
 	if role == tlsconf.RoleMaster {
-		return filepath.Join(l.dataDir(role), localcluster.ListeningFile)
+		return filepath.Join(l.dataDir(role), endpointfile.Listening)
 	}
-	return filepath.Join(l.dataDir(role), localcluster.ReadyFile)
+	return filepath.Join(l.dataDir(role), endpointfile.Ready)
 }
 
 // running returns the addresses of a daemon, if it has opened its ports.
-func (in *installer) running(role tlsconf.Role) (e localcluster.Endpoints, ok bool) {
-	err := localcluster.ReadJSON(in.Layout.endpointsFile(role), &e)
+func (in *installer) running(role tlsconf.Role) (e endpointfile.Endpoints, ok bool) {
+	err := jsonfile.Read(in.Layout.endpointsFile(role), &e)
 	return e, err == nil && slices.Contains(proc.Cmdline(e.PID), in.Layout.configFile(role))
 }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/cmd/internal/bundle"
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -44,7 +44,7 @@ func runningHost(t *testing.T, unready string) (*host, int) {
 		}
 	}
 	if unready == "" {
-		write(filepath.Join(h.Layout.dataDir(tlsconf.RoleMaster), localcluster.ReadyFile), endpoints)
+		write(filepath.Join(h.Layout.dataDir(tlsconf.RoleMaster), endpointfile.Ready), endpoints)
 	}
 	return h, pid
 }

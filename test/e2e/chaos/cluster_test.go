@@ -18,7 +18,7 @@ import (
 	"github.com/opencontainers/cgroups"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
@@ -112,7 +112,7 @@ func (c *chaosCluster) connect(t *testing.T, caDir string) {
 	e2e.Eventually(t, recoverWithin, "the cluster starts", func() string {
 		for _, h := range c.hosts {
 			var err error
-			if h.node.Endpoints, err = localcluster.ReadEndpoints(h.disk.Dir, localcluster.ReadyFile, h.node.Proc.PID); err != nil {
+			if h.node.Endpoints, err = endpointfile.Read(h.disk.Dir, endpointfile.Ready, h.node.Proc.PID); err != nil {
 				return err.Error()
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -37,7 +37,7 @@ func TestBootstrap_LeaderWithinTwoSeconds(t *testing.T) {
 		}
 		e2e.Eventually(t, e2e.LeaderWithin, "all masters are ready", func() string {
 			for _, m := range c.Masters {
-				if _, err := localcluster.ReadEndpoints(c.DataDir(m), localcluster.ReadyFile, m.Proc.PID); err != nil {
+				if _, err := endpointfile.Read(c.DataDir(m), endpointfile.Ready, m.Proc.PID); err != nil {
 					return err.Error()
 				}
 			}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -27,9 +27,9 @@ func TestRestart_RewritesCorruptAddressFiles(t *testing.T) {
 		}
 		return c.Restart(t, n) // waits for a valid ready.json
 	}
-	restart(c.Workers[0], localcluster.ReadyFile)
-	m := restart(c.Masters[0], localcluster.ReadyFile, localcluster.ListeningFile)
-	if _, err := localcluster.ReadEndpoints(c.DataDir(m), localcluster.ListeningFile, m.Proc.PID); err != nil {
+	restart(c.Workers[0], endpointfile.Ready)
+	m := restart(c.Masters[0], endpointfile.Ready, endpointfile.Listening)
+	if _, err := endpointfile.Read(c.DataDir(m), endpointfile.Listening, m.Proc.PID); err != nil {
 		t.Error(err)
 	}
 }

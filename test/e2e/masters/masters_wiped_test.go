@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
@@ -38,7 +38,7 @@ func rejoinEmpty(t *testing.T, c *e2e.Cluster, wiped *e2e.Node) *e2e.Node {
 	began := time.Now()
 	fresh := c.LaunchOnSamePorts(t, wiped)
 	e2e.Eventually(t, e2e.RejoinWithin, "it serves again", func() string {
-		where, err := localcluster.ReadEndpoints(c.DataDir(fresh), localcluster.ReadyFile, fresh.Proc.PID)
+		where, err := endpointfile.Read(c.DataDir(fresh), endpointfile.Ready, fresh.Proc.PID)
 		if err != nil {
 			return err.Error()
 		}

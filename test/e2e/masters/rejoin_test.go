@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/support/testtier"
@@ -36,7 +36,7 @@ func wipeMasters(t *testing.T, c *e2e.Cluster) {
 	}
 	for _, m := range c.Masters {
 		e2e.Eventually(t, e2e.SettleWithin, m.Name+" is ready", func() string {
-			where, err := localcluster.ReadEndpoints(c.DataDir(m), localcluster.ReadyFile, m.Proc.PID)
+			where, err := endpointfile.Read(c.DataDir(m), endpointfile.Ready, m.Proc.PID)
 			if err != nil {
 				return err.Error()
 			}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
 	"github.com/hearthd/hearth/test/support/fliptest"
@@ -132,7 +132,7 @@ func TestUpgrade_OldMasterCannotJoin(t *testing.T) {
 	c.Binary = e2e.Binary
 	var id string
 	e2e.Eventually(t, e2e.SettleWithin, "the leader refuses the old master", func() string {
-		at, err := localcluster.ReadEndpoints(c.DataDir(m), localcluster.ListeningFile, m.Proc.PID)
+		at, err := endpointfile.Read(c.DataDir(m), endpointfile.Listening, m.Proc.PID)
 		if id = at.ID; err != nil || c.LogLines(t, c.Leader(t), "not adding master", id, "upgrade it") == 0 {
 			return "it has not logged that"
 		}

@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
@@ -130,11 +130,11 @@ func TestACL_BootstrapToken(t *testing.T) {
 		_ = m.Cmd.Process.Signal(os.Interrupt)
 		m.Wait(t).WantStderr(t, "access.tokens is required without TLS")
 	}()
-	var where localcluster.Endpoints
+	var where endpointfile.Endpoints
 	file := filepath.Join(dir, "operator.token")
 	e2e.Eventually(t, e2e.SettleWithin, "the master is ready and has written a token", func() string {
 		var err error
-		if where, err = localcluster.ReadEndpoints(dir, localcluster.ReadyFile, m.Cmd.Process.Pid); err != nil {
+		if where, err = endpointfile.Read(dir, endpointfile.Ready, m.Cmd.Process.Pid); err != nil {
 			return err.Error()
 		}
 		if _, err = os.Stat(file); err != nil {

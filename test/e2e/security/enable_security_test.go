@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
@@ -178,7 +178,7 @@ func TestEnableSecurity_TLSAndSpark(t *testing.T) {
 		t.Error("a client without a certificate was accepted")
 	}
 	m := h.Masters[0]
-	at, err := localcluster.ReadEndpoints(h.DataDir(m), localcluster.ListeningFile, m.Proc.PID)
+	at, err := endpointfile.Read(h.DataDir(m), endpointfile.Listening, m.Proc.PID)
 	if err != nil || at.Spark == "" {
 		t.Errorf("got %+v, %v; want an open Spark port", at, err)
 	}

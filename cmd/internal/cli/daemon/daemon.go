@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/security/tlsconf"
 )
@@ -163,7 +163,7 @@ func getenv(env []string, name string) string {
 // closed until the daemon exits. A failure to write the file is only logged.
 func runWithReadyFile(
 	ctx context.Context, log hclog.Logger, dataDir string, ready <-chan struct{},
-	endpoints func() localcluster.Endpoints, run func(context.Context) error,
+	endpoints func() endpointfile.Endpoints, run func(context.Context) error,
 ) error {
 	ended := make(chan struct{})
 	written := make(chan struct{})
@@ -171,7 +171,7 @@ func runWithReadyFile(
 		defer close(written)
 		select {
 		case <-ready:
-			if err := localcluster.WriteEndpoints(dataDir, localcluster.ReadyFile, endpoints()); err != nil {
+			if err := endpointfile.Write(dataDir, endpointfile.Ready, endpoints()); err != nil {
 				log.Warn("failed to write ready file", "err", err)
 			}
 		case <-ended:
@@ -180,7 +180,7 @@ func runWithReadyFile(
 	err := run(ctx)
 	close(ended)
 	<-written
-	localcluster.RemoveEndpoints(dataDir)
+	endpointfile.Remove(dataDir)
 	return err
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/test/support/testtier"
 )
 
@@ -41,14 +41,14 @@ func TestReadyFile_Lifecycle(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	ready := make(chan struct{})
-	endpoints := func() localcluster.Endpoints { return localcluster.Endpoints{ID: "w", PID: os.Getpid()} }
+	endpoints := func() endpointfile.Endpoints { return endpointfile.Endpoints{ID: "w", PID: os.Getpid()} }
 	want := errors.New("daemon failed")
 	err := runWithReadyFile(ctx, hclog.NewNullLogger(), dir, ready, endpoints, func(ctx context.Context) error {
 		close(ready)
 		tick := time.NewTicker(time.Millisecond)
 		defer tick.Stop()
 		for {
-			if e, err := localcluster.ReadEndpoints(dir, localcluster.ReadyFile, os.Getpid()); err == nil {
+			if e, err := endpointfile.Read(dir, endpointfile.Ready, os.Getpid()); err == nil {
 				if e.ID != "w" {
 					t.Errorf("got id %q, want w", e.ID)
 				}
@@ -64,7 +64,7 @@ func TestReadyFile_Lifecycle(t *testing.T) {
 	if !errors.Is(err, want) {
 		t.Errorf("got error %v, want %v", err, want)
 	}
-	if _, err := os.Stat(filepath.Join(dir, localcluster.ReadyFile)); !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(dir, endpointfile.Ready)); !os.IsNotExist(err) {
 		t.Errorf("ready file was not removed: %v", err)
 	}
 	if err := runWithReadyFile(ctx, hclog.NewNullLogger(), dir, make(chan struct{}), endpoints, func(context.Context) error { return nil }); err != nil {

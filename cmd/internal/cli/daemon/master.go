@@ -12,8 +12,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/internal/priority"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
@@ -101,7 +101,7 @@ ready.json once it has joined a cluster.`,
 				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", masterPorts(conf).explain(err)))
 			}
 			endpoints := masterEndpoints(m)
-			if err := localcluster.WriteEndpoints(conf.DataDir, localcluster.ListeningFile, endpoints); err != nil {
+			if err := endpointfile.Write(conf.DataDir, endpointfile.Listening, endpoints); err != nil {
 				log.Warn("failed to write listening file", "err", err)
 			}
 			serve := func(ctx context.Context) error {
@@ -109,7 +109,7 @@ ready.json once it has joined a cluster.`,
 					log.Warn("master restarted in-process", "node", string(again.ID()), "grpc", again.GRPCAddr())
 				})
 			}
-			ready := func() localcluster.Endpoints { return endpoints }
+			ready := func() endpointfile.Endpoints { return endpoints }
 			err = runWithReadyFile(cmd.Context(), log, conf.DataDir, m.Ready(), ready, serve)
 			return logFatal(log, conf.Log, err)
 		},
@@ -120,8 +120,8 @@ ready.json once it has joined a cluster.`,
 	return cmd
 }
 
-func masterEndpoints(m *masterd.Master) localcluster.Endpoints {
-	return localcluster.Endpoints{
+func masterEndpoints(m *masterd.Master) endpointfile.Endpoints {
+	return endpointfile.Endpoints{
 		ID: string(m.ID()), PID: os.Getpid(),
 		GRPC: m.GRPCAddr(), Raft: m.RaftAddr(), Serf: m.SerfAddr(), HTTP: m.HTTPAddr(),
 		Spark: m.SparkAddr(), SparkREST: m.SparkRESTAddr(), SparkConnect: m.SparkConnectAddr(),

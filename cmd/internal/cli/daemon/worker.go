@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/endpointfile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/launch"
@@ -171,8 +171,8 @@ func (d workerDaemon) serve(ctx context.Context, stopWhenReady bool) error {
 			}
 		}()
 	}
-	return runWithReadyFile(ctx, d.log, d.conf.DataDir, w.Ready(), func() localcluster.Endpoints {
-		return localcluster.Endpoints{
+	return runWithReadyFile(ctx, d.log, d.conf.DataDir, w.Ready(), func() endpointfile.Endpoints {
+		return endpointfile.Endpoints{
 			ID: string(w.ID()), PID: os.Getpid(),
 			GRPC: w.GRPCAddr(), Serf: w.SerfAddr(), HTTP: w.HTTPAddr(),
 		}
