@@ -29,7 +29,6 @@ import (
 	"github.com/hearthd/hearth/workerd/launcher"
 	"github.com/hearthd/hearth/workerd/logship"
 	"github.com/hearthd/hearth/workerd/purge"
-	"github.com/hearthd/hearth/workerd/python"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/sampler"
 	"github.com/hearthd/hearth/workerd/session"
@@ -53,7 +52,6 @@ type agent struct {
 	table    *reconcile.Table
 	reports  *reconcile.Reports
 	journal  *state.Journal
-	dataDir  string
 	dir      *workdir.Dir
 	launcher *launcher.Launcher
 	masters  *state.MasterList
@@ -67,26 +65,24 @@ type agent struct {
 	// members lists the members of the cluster. Any goroutine may call it.
 	members func() []gossip.Member
 
-	// runDiskCheck repairs and checks the work and data directories.
-	runDiskCheck func(diskCheck) error
-	diskFaulty   atomic.Bool       // health.disk is set; for other goroutines
-	userDirs     sync.Map          // a *hang.Guard for each working directory whose check is in flight or has hung
+	// The components that have state of their own. Each type says which goroutines may use it.
+	disks   disks
+	python  pythonEnvs
+	stop    gracefulStop
+	restart plannedRestart
+
 	dirGuard     *hang.Guard       // times out uses of dir, so that a hung volume blocks neither agent nor session
 	helloOffer   model.Offer       // the offer in the last Hello
 	capabilities map[string]string // the part of offer.Labels that offerCapabilities sets
 	takesSecrets bool              // see model.CapabilitySecrets
 	health       health
 	startProbe   startProbe
-	journalStale bool // appends may have failed during a disk fault
 
 	supervisor     *supervisorConn
 	metrics        *workerMetrics // may be nil
 	artifacts      *fetch.Cache
 	shipper        *logship.Shipper
 	skipArchive    bool // simulated processes have no logs; see Deps.NoOutput
-	python         python.Builder
-	pythonReport   sync.Mutex // held by reportPython, so that an older result cannot replace a newer one
-	buildExits     sync.Map   // for each running Python build's key, a chan supervisor.Exit with capacity 1
 	stager         *launcher.Stager
 	localRoots     *diskspace.LocalRoots
 	purger         *purge.Purger
@@ -125,30 +121,21 @@ type agent struct {
 
 	up     chan<- wire.WorkerUp // messages to the leader; nil without a session
 	leader string               // gRPC address, "" without a session
-	stop   stopState
-	// handover is the planned restart in progress, if any.
-	handover   *handover
-	handedOver bool // the supervisor keeps the processes for the next worker process; stops run
 	// drainReq is the unacknowledged drain request, if any.
 	drainReq *drainRequest
 	// stopPurge cancels the work on the last purge request, if any.
 	stopPurge context.CancelFunc
 	// reconnect closes the session so that a new one is opened. It never blocks.
 	reconnect func()
-	// extendStop tells the worker how long a graceful stop may take. It never blocks.
-	extendStop func(time.Duration)
 
 	cometRetryAt atomic.Pointer[time.Time] // launches set it; see cometRetryDelay
 }
 
-// stopState is the progress of a graceful stop.
-type stopState struct {
-	begun      bool
-	notified   bool // the leader was sent Stopping
-	leaveSent  bool
-	left       bool // LEFT is committed
-	deadline   time.Time
-	leaderless time.Time // earlier deadline that applies without a session
+// eventLoop is what the agent's components may ask of the agent.
+type eventLoop interface {
+	do(ctx context.Context, f func()) error
+	perform(effects []reconcile.Effect)
+	callSupervisor(f func(context.Context))
 }
 
 // run is the event loop. When ctx is canceled it kills the executors, reports their exits and waits
@@ -159,8 +146,8 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	// Background goroutines and the session outlive ctx: a graceful stop needs them.
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	a.backgroundCtx = background
-	a.setDiskFault(a.checkDisks(checkWritable)) // for the first Hello
-	a.background.Go(func() { a.watchDisks(background) })
+	a.disks.setFault(a.disks.check(checkWritable)) // for the first Hello
+	a.background.Go(func() { a.disks.watch(background, a) })
 	a.firstStartCheck(ctx)
 	var sess sync.WaitGroup
 	sess.Go(func() { runSessions(background) })
@@ -173,8 +160,8 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 		a.waitForBackground(&sess)
 	}()
 	stopping := ctx.Done()
-	for a.fatalErr == nil && !a.handedOver && !a.stopped(time.Now()) {
-		a.advanceHandover(time.Now())
+	for a.fatalErr == nil && !a.restart.handedOver && !a.stop.finished(time.Now(), a.up != nil) {
+		a.restart.advance(time.Now())
 		message, next := a.outgoing(time.Now())
 		var up chan<- wire.WorkerUp // stays nil, which disables its case, if there is nothing to send
 		if message != nil {
@@ -194,9 +181,9 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 			a.beginStop(time.Now())
 		}
 		timer.Stop()
-		a.compactJournal()
+		a.disks.compactJournal(a.journal, a.table)
 	}
-	if a.handedOver && a.handover.restart {
+	if a.restart.handedOver && a.restart.current.restart {
 		return ErrRestart
 	}
 	return a.fatalErr
@@ -239,20 +226,13 @@ func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 		}
 	}
 	sooner(a.table.Settle(now))
-	if a.stop.begun {
-		sooner(a.stop.deadline)
-		if a.up == nil && a.table.Live() == 0 { // otherwise an expired deadline would make the loop spin
-			sooner(a.leaderlessDeadline(now))
-		}
-	}
-	if a.handover != nil {
-		sooner(a.handover.deadline)
-	}
+	sooner(a.stop.wake(now, a.up != nil))
+	sooner(a.restart.wake())
 	if a.up == nil {
 		return nil, next
 	}
-	if a.stop.begun && !a.stop.notified {
-		return &wire.WorkerUp{Stopping: &wire.WorkerStopping{}}, next
+	if m := a.stop.notice(); m != nil {
+		return m, next
 	}
 	// Archiving tells the leader that some output is not in the log archive yet. A stopping worker does not clear
 	// it, because that takes another report, which the leader rejects if the worker's Leave is committed first.
@@ -263,18 +243,18 @@ func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	if report != nil {
 		return &wire.WorkerUp{Report: report}, next
 	}
-	if r := a.handover.request(a.leases.Now()); r != nil {
+	if r := a.restart.request(); r != nil {
 		return r, next
 	}
 	if r := a.drainReq.request(); r != nil {
 		return r, next
 	}
-	if wait := a.archiveWait(now); !wait.IsZero() {
+	if wait := a.stop.archiveWait(now); !wait.IsZero() {
 		sooner(wait)
 		return nil, next
 	}
-	if a.stop.begun && !a.stop.leaveSent && a.table.Live() == 0 && a.reports.Len() == 0 {
-		return &wire.WorkerUp{Leave: &wire.WorkerLeave{Reason: "stopped"}}, next
+	if m := a.stop.leave(); m != nil {
+		return m, next
 	}
 	stats, wake := a.unsentStats(now)
 	sooner(wake)
@@ -289,68 +269,10 @@ func (a *agent) sent(m *wire.WorkerUp, now time.Time) {
 	if m.Stats != nil {
 		a.statsSent = true
 	}
-	if m.Stopping != nil {
-		a.stop.notified = true
-	}
-	if m.Leave != nil {
-		a.stop.leaveSent = true
-	}
-	if m.Restart != nil {
-		a.handover.sent = true
-	}
+	a.stop.sent(m)
+	a.restart.sent(m)
 	if m.Drain != nil && a.drainReq != nil {
 		a.drainReq.sent = true
-	}
-}
-
-// beginStop starts a graceful stop: it kills all executors, each with its own grace period, and sets the deadline
-// for reporting their exits and leaving the cluster. It is idempotent.
-func (a *agent) beginStop(now time.Time) {
-	if a.stop.begun {
-		return
-	}
-	if a.handover != nil {
-		a.abortHandover(fmt.Errorf("%w: the worker is stopping", model.ErrConflict))
-	}
-	kills, grace := a.table.Stop()
-	timeout := max(grace, defaultGrace) + stopMargin
-	a.log.Info("stopping: terminating executors", "executors", a.table.Live(), "timeout", timeout)
-	a.stop = stopState{begun: true, deadline: now.Add(timeout), leaderless: now.Add(leaderlessStopTimeout)}
-	a.extendStop(timeout)
-	a.shipper.Hurry()
-	a.perform(kills)
-}
-
-// stopped reports whether a graceful stop has completed or timed out.
-func (a *agent) stopped(now time.Time) bool {
-	switch {
-	case !a.stop.begun:
-		return false
-	case a.stop.left:
-		a.log.Info("left the cluster")
-		return true
-	case !now.Before(a.stop.deadline):
-		a.log.Warn("shutdown not acknowledged by leader")
-		return true
-	case a.up == nil && a.table.Live() == 0 && !now.Before(a.leaderlessDeadline(now)):
-		a.log.Warn("shutting down without notifying the leader: no session")
-		return true
-	}
-	return false
-}
-
-// compactJournal rewrites the journal from the executor table if the journal has grown too long, or may have missed
-// records during a disk fault. It waits until that fault has cleared.
-func (a *agent) compactJournal() {
-	if a.health.disk != "" {
-		return
-	}
-	if !a.journalStale && !a.journal.NeedsCompaction(a.table.RecordEstimate()) {
-		return
-	}
-	a.journalStale = false
-	if err := a.journal.Rewrite(a.table.Records()); err != nil {
-		a.setDiskFault(err)
 	}
 }
 
@@ -393,7 +315,7 @@ func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcome, up chan<- wire.WorkerUp) error {
 	var err error
 	doErr := a.do(ctx, func() {
-		if err = a.persist(func() error { return a.fence.Admit(w.Fence) }); err != nil {
+		if err = a.disks.persist(func() error { return a.fence.Admit(w.Fence) }); err != nil {
 			a.fence.LogRejection("Welcome", err)
 			err = fmt.Errorf("welcome from %s: %w", leader, err)
 			return
@@ -404,7 +326,7 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 			a.table.LeaseExpired()
 		}
 		a.up, a.leader, a.foreignCluster = up, leader, model.ClusterIdentity{}
-		a.stop.notified, a.stop.leaveSent = false, false
+		a.stop.sessionOpened()
 		a.statsSent = false
 		if err := a.masters.Update(w.Masters); err != nil {
 			a.log.Warn("failed to save master addresses", "err", err)
@@ -429,9 +351,7 @@ func (a *agent) Closed() {
 	_ = a.do(context.Background(), func() {
 		a.handleQueued()
 		a.up, a.leader = nil, ""
-		if a.handover != nil {
-			a.handover.sent = false // repeat the request on the next session
-		}
+		a.restart.sessionClosed()
 		if a.drainReq != nil {
 			a.drainReq.sent = false
 		}
@@ -443,11 +363,11 @@ func (a *agent) Closed() {
 func (a *agent) Reregister(ctx context.Context, r *wire.Reregister) error {
 	var err error
 	doErr := a.do(ctx, func() {
-		if err = a.persist(func() error { return a.fence.AdmitTerm(r.Fence) }); err != nil {
+		if err = a.disks.persist(func() error { return a.fence.AdmitTerm(r.Fence) }); err != nil {
 			a.fence.LogRejection("Reregister", err)
 			return
 		}
-		if err = a.persist(a.id.Bump); err == nil {
+		if err = a.disks.persist(a.id.Bump); err == nil {
 			a.publishIdentity(a.fence.Cluster(), a.id.Incarnation)
 		}
 	})
@@ -476,11 +396,9 @@ func (a *agent) handleRequest(d wire.WorkerDown) {
 	case d.Purge != nil:
 		a.handlePurge(d.Purge)
 	case d.LeaveAck != nil:
-		a.stop.left = a.stop.begun // only a stopping worker has sent a Leave
+		a.stop.handleAck()
 	case d.RestartAck != nil:
-		if a.handover != nil && a.handover.sent {
-			a.handover.acked = true
-		}
+		a.restart.handleAck()
 	case d.DrainAck != nil:
 		a.handleDrainAck(d.DrainAck)
 	case d.StatsPause != nil:
@@ -507,7 +425,7 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 		s = admin.Status{
 			Worker: a.id.ID, Incarnation: a.id.Incarnation, Cluster: a.fence.Cluster().ID, Term: a.fence.Term(),
 			Leader: a.leader, Ready: a.up != nil && !a.stop.begun && a.offer.Fault == "",
-			Stopping: a.stop.begun, Restarting: a.handover != nil, Archiving: a.shipper.Pending(),
+			Stopping: a.stop.begun, Restarting: a.restart.inProgress(), Archiving: a.shipper.Pending(),
 			Process: a.id.Proc, Epoch: a.fence.Cluster().Epoch, ForeignCluster: a.foreignCluster.ID,
 			Recovered: a.recovered, Offer: admin.NewStatusOffer(a.offer), Executors: []admin.StatusExecutor{},
 		}
@@ -591,7 +509,7 @@ func (a *agent) Rejoin(ctx context.Context, cluster string) error {
 // new leader sees them in the Hello inventory and kills them.
 func (a *agent) rejoin(cluster string) error {
 	switch {
-	case a.stop.begun || a.handover != nil:
+	case a.stop.begun || a.restart.inProgress():
 		return fmt.Errorf("%w: the worker is stopping or being restarted", model.ErrConflict)
 	case a.fence.Cluster().IsZero():
 		return fmt.Errorf("%w: this worker belongs to no cluster and will join its masters' cluster automatically",
@@ -603,7 +521,7 @@ func (a *agent) rejoin(cluster string) error {
 		return fmt.Errorf("%w: this worker has a session with its cluster %s: there is nothing to rejoin",
 			model.ErrRejected, cluster)
 	}
-	if err := a.persist(a.fence.Reset); err != nil {
+	if err := a.disks.persist(a.fence.Reset); err != nil {
 		return err
 	}
 	a.log.Warn("left cluster for `hearth worker rejoin`; executors run until the new leader kills them",

@@ -49,7 +49,7 @@ func (a *agent) batch(first func()) {
 	a.effects = nil
 	if err != nil {
 		a.log.Error("failed to write journal; recent changes will not survive a restart", "err", err)
-		a.setDiskFault(err)
+		a.disks.setFault(err)
 		effects = a.failStarts(effects, diskFaultError(err.Error()))
 	}
 	a.perform(effects)

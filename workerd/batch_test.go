@@ -40,7 +40,7 @@ func batchAgent(t *testing.T) (*agent, string) {
 		calls: make(chan func()), requests: make(chan wire.WorkerDown, maxQueuedRequests), done: make(chan struct{}), startSlots: make(chan struct{}, 1),
 		leases: session.NewLeaseTracker(nil), shipper: &logship.Shipper{},
 	}
-	a.runDiskCheck = func(diskCheck) error { return nil }
+	a.disks = disks{log: a.log, runCheck: func(diskCheck) error { return nil }, announce: a.announceOffer}
 	a.backgroundCtx = t.Context()
 	a.fence.SetIncarnation(1)
 	return a, path

@@ -107,8 +107,9 @@ func FuzzControl(f *testing.F) {
 		a := &agent{
 			log: hclog.NewNullLogger(), id: &state.Identity{ID: "worker-1", Incarnation: 1}, fence: &state.Fence{}, reports: rep,
 			table: reconcile.NewTable(hclog.NewNullLogger(), nopRecorder{}, rep), leases: session.NewLeaseTracker(nil), shipper: &logship.Shipper{},
-			journal: &state.Journal{}, calls: make(chan func()), done: make(chan struct{}), extendStop: func(time.Duration) {},
+			journal: &state.Journal{}, calls: make(chan func()), done: make(chan struct{}),
 		}
+		a.prepareToStop(func(time.Duration) {})
 		ended := make(chan struct{})
 		go func() { // the agent's goroutine; it has no processes and no leader
 			defer close(ended)
@@ -116,8 +117,8 @@ func FuzzControl(f *testing.F) {
 				select {
 				case call := <-a.calls:
 					a.batch(call)
-					if a.handover != nil {
-						a.abortHandover(model.ErrNoLeader)
+					if a.restart.inProgress() {
+						a.restart.abort(model.ErrNoLeader)
 					}
 				case <-ctx.Done():
 					return

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/reconcile"
+	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
@@ -33,6 +36,9 @@ const (
 	// workDirTimeout is how long the agent or the session waits for optional work directory access.
 	workDirTimeout = 2 * time.Second
 
+	// userDirTimeout is long enough for autofs to mount a home directory.
+	userDirTimeout = 10 * time.Second
+
 	// ballastFile takes up space in the data directory, and is deleted when the identity or the fence must be saved
 	// on a full volume. Without it, a worker whose jobs have filled the volume could not start or rejoin, and so
 	// could not remove them.
@@ -42,6 +48,26 @@ const (
 
 // errUnresponsive is only a suspicion. Unlike other disk faults, it may end without a repair.
 var errUnresponsive = errors.New("unresponsive")
+
+// disks tracks whether the worker's work and data directories are usable.
+//
+// The agent's event loop owns fault and journalStale, so only it may call persist, setFault and compactJournal. check,
+// watch and inUserDir are safe for concurrent use. They block while a volume hangs, so the event loop must not call
+// them once it has started.
+type disks struct {
+	log     hclog.Logger
+	dataDir string
+	// runCheck repairs and checks the work and data directories.
+	runCheck func(diskCheck) error
+	// announce puts fault into the offer. It runs on the event loop.
+	announce func()
+
+	fault        string // "" while the disks are usable
+	journalStale bool   // appends may have failed during a fault
+
+	faulty   atomic.Bool // fault is set; for other goroutines
+	userDirs sync.Map    // a *hang.Guard for each working directory whose check is in flight or has hung
+}
 
 // diskCheck checks one directory.
 type diskCheck func(dir string) error
@@ -57,9 +83,9 @@ func checkWritable(dir string) error {
 
 func checkRecovered(dir string) error { return datadir.CheckRecovered(dir, 0) }
 
-// diskChecker returns the function that the agent uses to check its disks. That function repairs the work directory
-// and applies a check to it and to the data directory. If the work volume is full, it wakes the cleaner. A check that
-// hangs for diskCheckTimeout fails.
+// diskChecker returns the function for disks.runCheck. That function repairs the work directory and applies a check to
+// it and to the data directory. If the work volume is full, it wakes the cleaner. A check that hangs for
+// diskCheckTimeout fails.
 func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 	var hasBallast atomic.Bool
 	checkWorkDir := w.guardDisk(p.dir.Path(), func(check diskCheck) error {
@@ -148,50 +174,49 @@ func createBallast(log hclog.Logger, dataDir string) {
 
 // persist calls save, which writes the identity or the fence. If the volume is full, it deletes ballastFile to make
 // room and tries again. A system call that still fails is a disk fault.
-func (a *agent) persist(save func() error) error {
+func (d *disks) persist(save func() error) error {
 	err := save()
-	if datadir.IsFull(err) && os.Remove(filepath.Join(a.dataDir, ballastFile)) == nil {
+	if datadir.IsFull(err) && os.Remove(filepath.Join(d.dataDir, ballastFile)) == nil {
 		err = save()
-		createBallast(a.log, a.dataDir)
+		createBallast(d.log, d.dataDir)
 	}
 	if _, failed := errors.AsType[unix.Errno](err); failed {
-		a.setDiskFault(err)
+		d.setFault(err)
 	}
 	return err
 }
 
-// checkDisks returns the reason why the worker cannot launch processes, if any. During a disk fault it applies
-// checkRecovered instead of check. It blocks while a disk hangs, so only run's first check, which precedes
-// the event loop, and other goroutines may call it.
-func (a *agent) checkDisks(check diskCheck) error {
-	if a.diskFaulty.Load() {
+// check returns the reason why the worker cannot launch processes, if any. During a disk fault it applies
+// checkRecovered instead of the given check.
+func (d *disks) check(check diskCheck) error {
+	if d.faulty.Load() {
 		check = checkRecovered
 	}
-	return a.runDiskCheck(check)
+	return d.runCheck(check)
 }
 
-// setDiskFault records that the worker's disks have failed with err, or have recovered if err is nil. The fault is
+// setFault records that the worker's disks have failed with err, or have recovered if err is nil. The fault is
 // part of the offer, so the leader places nothing here while it lasts.
-func (a *agent) setDiskFault(err error) {
+func (d *disks) setFault(err error) {
 	fault := ""
 	if err != nil {
 		fault = diskFaultError(err.Error()).Error()
 	}
 	switch {
-	case fault == a.health.disk: // unchanged, so log nothing
+	case fault == d.fault: // unchanged, so log nothing
 	case err != nil:
-		a.log.Error("disk fault; accepting no launches until it is repaired", "err", err)
+		d.log.Error("disk fault; accepting no launches until it is repaired", "err", err)
 	default:
-		a.log.Info("disk fault cleared")
-		a.journalStale = true // appends may have failed, so compactJournal rewrites it
+		d.log.Info("disk fault cleared")
+		d.journalStale = true // appends may have failed, so compactJournal rewrites it
 	}
-	a.health.disk = fault
-	a.diskFaulty.Store(err != nil)
-	a.announceOffer()
+	d.fault = fault
+	d.faulty.Store(err != nil)
+	d.announce()
 }
 
-// watchDisks checks the disks periodically until ctx is canceled.
-func (a *agent) watchDisks(ctx context.Context) {
+// watch checks the disks periodically until ctx is canceled.
+func (d *disks) watch(ctx context.Context, loop eventLoop) {
 	tick := time.NewTicker(diskCheckInterval)
 	defer tick.Stop()
 	for {
@@ -199,10 +224,36 @@ func (a *agent) watchDisks(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			err := a.checkDisks(checkSpace)
-			_ = a.do(ctx, func() { a.setDiskFault(err) })
+			err := d.check(checkSpace)
+			_ = loop.do(ctx, func() { d.setFault(err) })
 		}
 	}
+}
+
+// compactJournal rewrites the journal from the executor table if the journal has grown too long, or may have missed
+// records during a disk fault. It waits until that fault has cleared.
+func (d *disks) compactJournal(journal *state.Journal, table *reconcile.Table) {
+	if d.fault != "" {
+		return
+	}
+	if !d.journalStale && !journal.NeedsCompaction(table.RecordEstimate()) {
+		return
+	}
+	d.journalStale = false
+	if err := journal.Rewrite(table.Records()); err != nil {
+		d.setFault(err)
+	}
+}
+
+// inUserDir runs check, which accesses dir, a working directory that a user has chosen. It returns nil if dir is on a
+// hung mount. Each directory has its own guard, so that one hung mount does not disable the checks of the others.
+func (d *disks) inUserDir(dir string, check func() error) error {
+	guard, _ := d.userDirs.LoadOrStore(dir, hang.NewGuard(userDirTimeout))
+	err, returned := hang.Call(guard.(*hang.Guard), check)
+	if returned {
+		d.userDirs.Delete(dir)
+	}
+	return err
 }
 
 func diskFaultError(fault string) error { return fmt.Errorf("disk fault: %s", fault) }

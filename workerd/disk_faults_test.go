@@ -24,7 +24,7 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 	}
 	defer func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }()
 	a, _ := batchAgent(t)
-	a.dataDir, a.fence = dir, testFence(t, filepath.Join(dir, state.FenceFile))
+	a.disks.dataDir, a.fence = dir, testFence(t, filepath.Join(dir, state.FenceFile))
 	a.publishIdentity, a.addSeeds = func(model.ClusterIdentity, uint64) {}, func([]string) {}
 	a.masters = &state.MasterList{}
 	var err error

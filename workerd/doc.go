@@ -14,6 +14,13 @@
 //   - host detects the machine's capacity.
 //   - admin serves HTTP and the control socket.
 //
+// The agent also has four components in this package. The comment of each says which goroutines may use it.
+//
+//   - disks tracks disk faults (disk_faults.go).
+//   - pythonEnvs runs the builds of Python environments (python_wiring.go).
+//   - gracefulStop kills the executors and leaves the cluster (graceful_stop.go).
+//   - plannedRestart exits, but keeps the executors running (handover.go).
+//
 // These packages share the work directory, and storage_wiring.go connects them:
 //
 //   - workdir has the layout of the directory, and the retention of each process's part.

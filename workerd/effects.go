@@ -107,7 +107,7 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 		a.shuffle.notify()
 	}
 	if python.IsBuild(ev.Entry.Key) && ev.Entry.Exit != nil {
-		a.buildExited(ev.Entry)
+		a.python.buildExited(ev.Entry)
 	}
 	ref, err := model.ParseExecutorRef(ev.Entry.Key)
 	if err != nil {

@@ -8,9 +8,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
+	"github.com/hearthd/hearth/workerd/reconcile"
+	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -19,9 +23,26 @@ import (
 // service manager sees no exit.
 var ErrRestart = errors.New("worker restart requested")
 
-// handover tracks a planned restart, or a stop that keeps executors running. The leader commits
-// RESTARTING, starts in flight complete, the supervisor is asked to keep its processes, and the
-// agent exits.
+// plannedRestart lets the worker exit while its executors keep running, for the next worker process to adopt. The
+// leader commits RESTARTING, starts in flight complete, the supervisor is asked to keep its processes, and the agent
+// exits. A stop that keeps executors running takes the same steps.
+//
+// The agent's event loop owns it. Only keepProcesses runs in the background. Other goroutines may read handedOver after
+// the event loop has returned.
+type plannedRestart struct {
+	log        hclog.Logger
+	loop       eventLoop
+	table      *reconcile.Table
+	leases     *session.LeaseTracker
+	supervisor *supervisorConn
+	// reconnect closes the session so that a new one is opened. It never blocks.
+	reconnect func()
+
+	current    *handover // nil unless one is in progress or has succeeded
+	handedOver bool      // the supervisor keeps the processes for the next worker process; stops the event loop
+}
+
+// handover is one attempt at a planned restart.
 type handover struct {
 	// restart makes Run return ErrRestart instead of nil.
 	restart bool
@@ -61,99 +82,137 @@ func (a *agent) beginHandover(h *handover, force bool, now time.Time) error {
 			model.ErrInvalid, h.window, admin.MinRestartWindow, admin.MaxRestartWindow)
 	case a.stop.begun:
 		return fmt.Errorf("%w: the worker is stopping", model.ErrConflict)
-	case a.handover != nil:
+	}
+	return a.restart.begin(h, force, a.up != nil, now)
+}
+
+// begin starts h unless another restart is in progress. Without a session, it needs force if executors are running.
+func (r *plannedRestart) begin(h *handover, force, hasSession bool, now time.Time) error {
+	switch {
+	case r.inProgress():
 		return fmt.Errorf("%w: a planned restart is already in progress", model.ErrConflict)
-	case a.up == nil && a.table.Live() > 0 && !force:
+	case !hasSession && r.table.Live() > 0 && !force:
 		return fmt.Errorf("%w: executors may be replaced during an unannounced restart; use --force to restart anyway",
 			model.ErrNoLeader)
 	}
-	h.forced = a.up == nil
+	h.forced = !hasSession
 	h.deadline = now.Add(handoverTimeout)
-	a.handover = h
-	a.log.Info("planned restart: handing over",
-		"executors", a.table.Live(), "window", h.window, "without_leader", h.forced)
+	r.current = h
+	r.log.Info("planned restart: handing over",
+		"executors", r.table.Live(), "window", h.window, "without_leader", h.forced)
 	return nil
 }
 
+func (r *plannedRestart) inProgress() bool { return r.current != nil }
+
+// wake returns when the restart times out, or zero if none is in progress.
+func (r *plannedRestart) wake() time.Time {
+	if r.current == nil {
+		return time.Time{}
+	}
+	return r.current.deadline
+}
+
 // request returns the message to send to the leader, if any.
-func (h *handover) request(now time.Duration) *wire.WorkerUp {
+func (r *plannedRestart) request() *wire.WorkerUp {
+	h := r.current
 	if h == nil || h.sent || h.forced {
 		return nil
 	}
-	h.sentAt = now
+	h.sentAt = r.leases.Now()
 	return &wire.WorkerUp{Restart: &wire.WorkerRestart{WindowMs: h.window.Milliseconds()}}
 }
 
-// advanceHandover runs the next step of a planned restart, if one is in progress. Once the leader has acknowledged it
+// sent records that the session has accepted m.
+func (r *plannedRestart) sent(m *wire.WorkerUp) {
+	if m.Restart != nil {
+		r.current.sent = true
+	}
+}
+
+// sessionClosed makes the worker repeat its request on the next session.
+func (r *plannedRestart) sessionClosed() {
+	if r.current != nil {
+		r.current.sent = false
+	}
+}
+
+// handleAck handles the leader's response to the request.
+func (r *plannedRestart) handleAck() {
+	if r.current != nil && r.current.sent {
+		r.current.acked = true
+	}
+}
+
+// advance runs the next step of a planned restart, if one is in progress. Once the leader has acknowledged it
 // and no process is in the middle of starting, it asks the supervisor to keep the processes for the next worker
 // process. It aborts the restart if that has not happened by the deadline.
-func (a *agent) advanceHandover(now time.Time) {
-	h := a.handover
-	if h == nil || a.handedOver || h.keeping {
+func (r *plannedRestart) advance(now time.Time) {
+	h := r.current
+	if h == nil || r.handedOver || h.keeping {
 		return
 	}
 	leaderDone := h.acked || h.forced
 	switch {
 	case now.After(h.deadline) && !leaderDone:
-		a.abortHandover(fmt.Errorf("%w: the leader did not acknowledge the restart", context.DeadlineExceeded))
+		r.abort(fmt.Errorf("%w: the leader did not acknowledge the restart", context.DeadlineExceeded))
 	case now.After(h.deadline):
-		a.abortHandover(fmt.Errorf("%w: executors are still starting", context.DeadlineExceeded))
-	case leaderDone && a.table.Starting() == 0:
+		r.abort(fmt.Errorf("%w: executors are still starting", context.DeadlineExceeded))
+	case leaderDone && r.table.Starting() == 0:
 		h.keeping = true
-		a.table.HandOver()
-		a.callSupervisor(func(ctx context.Context) {
-			err := a.keepProcesses(ctx, h)
-			//nolint:contextcheck // background goroutines outlive the request
-			_ = a.do(context.WithoutCancel(ctx), func() { a.finishHandover(h, err) })
+		r.table.HandOver()
+		r.loop.callSupervisor(func(ctx context.Context) {
+			err := r.keepProcesses(ctx, h)
+			_ = r.loop.do(context.WithoutCancel(ctx), func() { r.finish(h, err) })
 		})
 	}
 }
 
 // keepProcesses asks the supervisor to wait for the next worker process. The singleton lease is
 // extended to the restart window only if the leader has acknowledged that window.
-func (a *agent) keepProcesses(ctx context.Context, h *handover) error {
-	runner := a.supervisor.get()
+func (r *plannedRestart) keepProcesses(ctx context.Context, h *handover) error {
+	runner := r.supervisor.get()
 	if runner == nil {
 		return supervisor.ErrDisconnected
 	}
 	keep := h.window
 	if h.acked {
-		a.leases.HandOver(h.sentAt, h.window)
-		keep -= a.leases.Now() - h.sentAt // the leader's window has been running since the request
+		r.leases.HandOver(h.sentAt, h.window)
+		keep -= r.leases.Now() - h.sentAt // the leader's window has been running since the request
 	}
-	if err := a.leases.Renew(ctx, runner); err != nil {
+	if err := r.leases.Renew(ctx, runner); err != nil {
 		return err
 	}
 	return runner.Keep(ctx, max(keep, time.Second))
 }
 
-// finishHandover ends a planned restart after the supervisor has responded with err. On success the event loop exits,
+// finish ends a planned restart after the supervisor has responded with err. On success the event loop exits,
 // and leaves the supervisor and its processes running.
-func (a *agent) finishHandover(h *handover, err error) {
-	if a.handover != h {
+func (r *plannedRestart) finish(h *handover, err error) {
+	if r.current != h {
 		// A stop aborted the handover. It shuts the supervisor down regardless of Keep.
 		return
 	}
 	if err != nil {
-		a.abortHandover(fmt.Errorf("hand processes over to the supervisor: %w", err))
+		r.abort(fmt.Errorf("hand processes over to the supervisor: %w", err))
 		return
 	}
-	a.handedOver = true
-	a.supervisor.handedOver = true
-	a.log.Info("planned restart: handover complete", "executors", a.table.Live(), "window", h.window)
+	r.handedOver = true
+	r.supervisor.handedOver = true
+	r.log.Info("planned restart: handover complete", "executors", r.table.Live(), "window", h.window)
 	h.done <- nil
 }
 
-// abortHandover resumes normal operation. The leader may have committed RESTARTING, so the worker
+// abort resumes normal operation. The leader may have committed RESTARTING, so the worker
 // reconnects to clear that state with a new Hello.
-func (a *agent) abortHandover(err error) {
-	h := a.handover
-	a.handover = nil
-	a.leases.Resume()
-	a.perform(a.table.CancelHandOver())
-	if h.sent && a.reconnect != nil {
-		a.reconnect()
+func (r *plannedRestart) abort(err error) {
+	h := r.current
+	r.current = nil
+	r.leases.Resume()
+	r.loop.perform(r.table.CancelHandOver())
+	if h.sent {
+		r.reconnect()
 	}
-	a.log.Warn("planned restart aborted", "err", err)
+	r.log.Warn("planned restart aborted", "err", err)
 	h.done <- err
 }

@@ -253,7 +253,8 @@ func handoverAgent(t *testing.T) (a *agent, reconnects *int) {
 		shipper: &logship.Shipper{},
 	}
 	reconnects = new(int)
-	a.reconnect, a.extendStop = func() { *reconnects++ }, func(time.Duration) {}
+	a.reconnect = func() { *reconnects++ }
+	a.prepareToStop(func(time.Duration) {})
 	return a, reconnects
 }
 
@@ -276,20 +277,20 @@ func TestHandover_TimesOutWithoutAck(t *testing.T) {
 	if again, _ := a.outgoing(now); again != nil {
 		t.Errorf("duplicate restart request: %+v", again)
 	}
-	a.advanceHandover(now.Add(handoverTimeout))
-	if a.handover == nil {
+	a.restart.advance(now.Add(handoverTimeout))
+	if !a.restart.inProgress() {
 		t.Fatal("handover aborted too early")
 	}
-	a.advanceHandover(now.Add(handoverTimeout + time.Second))
-	if err := <-h.done; !errors.Is(err, context.DeadlineExceeded) || a.handover != nil || a.handedOver {
-		t.Errorf("result %v, in progress %v, handed over %v", err, a.handover != nil, a.handedOver)
+	a.restart.advance(now.Add(handoverTimeout + time.Second))
+	if err := <-h.done; !errors.Is(err, context.DeadlineExceeded) || a.restart.inProgress() || a.restart.handedOver {
+		t.Errorf("result %v, in progress %v, handed over %v", err, a.restart.inProgress(), a.restart.handedOver)
 	}
 	if *reconnects != 1 {
 		t.Errorf("%d reconnects, want 1", *reconnects)
 	}
 	a.handleRequest(wire.WorkerDown{RestartAck: &wire.RestartAck{}}) // too late
-	a.advanceHandover(now)
-	if a.handedOver {
+	a.restart.advance(now)
+	if a.restart.handedOver {
 		t.Error("a late ack completed the handover")
 	}
 }

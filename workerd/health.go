@@ -20,9 +20,9 @@ import (
 
 // health holds the failures of the worker's checks. Empty means that a check has passed.
 type health struct {
-	disk, start, command string // make up Offer.Fault
-	spark, resources     string // make up Offer.Withdrawn
-	python               string // is Offer.Withdrawn while those two are empty, because it affects no placement
+	start, command   string // make up Offer.Fault, after disks.fault
+	spark, resources string // make up Offer.Withdrawn
+	python           string // is Offer.Withdrawn while those two are empty, because it affects no placement
 
 	// allResources holds the addresses of resources such as GPUs at the worker's start, and missingResources those
 	// that discovery no longer finds.
@@ -44,7 +44,7 @@ func (a *agent) setHealth(field *string, failure string) {
 // changed, because the leader learns an offer only from a Hello. A new text for the same failed check is no change:
 // a health command may print the time.
 func (a *agent) announceOffer() {
-	a.offer.Fault = model.TrimReason(cmp.Or(a.health.disk, a.health.start, a.health.command))
+	a.offer.Fault = model.TrimReason(cmp.Or(a.disks.fault, a.health.start, a.health.command))
 	withdrawn := strings.Trim(a.health.spark+"; "+a.health.resources, "; ")
 	a.offer.Withdrawn = model.TrimReason(cmp.Or(withdrawn, a.health.python))
 	current, told := &a.offer, &a.helloOffer
@@ -52,7 +52,7 @@ func (a *agent) announceOffer() {
 		checkName(current.Withdrawn) == checkName(told.Withdrawn)
 	sameResources := maps.EqualFunc(current.Resources, told.Resources, slices.Equal)
 	changed := !sameFailures || !sameResources || !maps.Equal(current.Labels, told.Labels)
-	if changed && a.up != nil && !a.stop.begun && a.handover == nil {
+	if changed && a.up != nil && !a.stop.begun && !a.restart.inProgress() {
 		a.reconnect()
 	}
 }
@@ -109,7 +109,9 @@ func (w *Worker) addChecks(group *lifecycle.Group, p *parts) {
 		group.Add("Spark installations", func(ctx context.Context) error { return w.watchSpark(ctx, p) }, nil)
 	}
 	if p.agent.python.AddsPackages() {
-		group.Add("PySpark's packages", func(ctx context.Context) error { return w.watchPython(ctx, p.agent) }, nil)
+		group.Add("PySpark's packages", func(ctx context.Context) error {
+			return p.agent.python.watch(ctx, w.cfg.HealthInterval, &launching{agent: p.agent})
+		}, nil)
 	}
 	if len(w.cfg.Discovery) > 0 {
 		group.Add("resource discovery", func(ctx context.Context) error { return w.watchResources(ctx, p) }, nil)

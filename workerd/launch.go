@@ -164,7 +164,7 @@ func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
 func (l *launching) checkFreeSpace(ctx context.Context) error {
 	// On a busy host the check can outlast the leader's launch deadline, which would count against the job.
 	stop := l.reportProgress(ctx, progressInterval, func() string { return "waiting for the worker's disk" })
-	err := l.checkDisks(checkSpace)
+	err := l.disks.check(checkSpace)
 	stop()
 	if errors.Is(err, errUnresponsive) {
 		err = l.awaitDisks(ctx, err)
@@ -173,7 +173,7 @@ func (l *launching) checkFreeSpace(ctx context.Context) error {
 		return err
 	}
 	_ = l.do(context.WithoutCancel(ctx), func() {
-		l.setDiskFault(err)
+		l.disks.setFault(err)
 		l.perform(l.table.StartFailed(l.ref, diskFaultError(err.Error()), workerAtFault))
 	})
 	return errReportedElsewhere
@@ -183,7 +183,7 @@ func (l *launching) checkFreeSpace(ctx context.Context) error {
 // result. The leader places nothing more here in the meantime, but a disk that was only slow costs no launch.
 func (l *launching) awaitDisks(ctx context.Context, err error) error {
 	_ = l.do(ctx, func() {
-		l.setDiskFault(err)
+		l.disks.setFault(err)
 		l.table.FetchProgress(l.ref, "waiting for the worker's disk: "+err.Error())
 	})
 	wait, cancel := hang.WithTimeout(ctx, diskRecoveryWait, nil)
@@ -192,7 +192,7 @@ func (l *launching) awaitDisks(ctx context.Context, err error) error {
 		if err := l.endIfKilled(ctx); err != nil {
 			return err
 		}
-		err = l.runDiskCheck(checkSpace)
+		err = l.disks.runCheck(checkSpace)
 	}
 	return err
 }
@@ -205,9 +205,6 @@ func (l *launching) resolveAccount(ctx context.Context) (err error) {
 	return err
 }
 
-// userDirTimeout is long enough for autofs to mount a home directory.
-const userDirTimeout = 10 * time.Second
-
 // checkWorkingDir refuses a working directory that exists, but is not the one that the user means. A hung mount
 // shows nothing, and is left to the start of the process, which can be killed.
 func (l *launching) checkWorkingDir(context.Context) error {
@@ -215,8 +212,7 @@ func (l *launching) checkWorkingDir(context.Context) error {
 	if spec.Command.Dir == "" {
 		return nil
 	}
-	guard, _ := l.userDirs.LoadOrStore(spec.Command.Dir, hang.NewGuard(userDirTimeout))
-	err, returned := hang.Call(guard.(*hang.Guard), func() (wrong error) {
+	return l.disks.inUserDir(spec.Command.Dir, func() (wrong error) {
 		if err := dirid.CheckMounted(spec.Command.Dir); err != nil || spec.DirInode == 0 {
 			return err
 		}
@@ -226,10 +222,6 @@ func (l *launching) checkWorkingDir(context.Context) error {
 		}
 		return nil
 	})
-	if returned {
-		l.userDirs.Delete(spec.Command.Dir)
-	}
-	return err
 }
 
 // dialDriver connects as the launch's user. It tries again if the time ran out while the worker waited for a CPU.
@@ -555,12 +547,12 @@ func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err erro
 	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
 		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it
-		fault = a.checkDisks(checkWritable)
+		fault = a.disks.check(checkWritable)
 		outage = removed || fault != nil || a.confirmStartFault(ctx, err)
 	}
 	_ = a.do(ctx, func() {
 		if fault != nil {
-			a.setDiskFault(fault)
+			a.disks.setFault(fault)
 		}
 		a.metrics.launchFailed(outage)
 		if !outage {

@@ -4,14 +4,10 @@ package workerd
 
 import (
 	"context"
-	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/logship"
 )
-
-// leaveMargin is how long before the deadline of a graceful stop the worker leaves, even if output is not archived.
-const leaveMargin = 3 * time.Second
 
 // newShipper returns the component that sends the executors' output to the log archive.
 func (a *agent) newShipper() *logship.Shipper {
@@ -36,22 +32,4 @@ func (l *launching) archiveOutput(context.Context) error {
 		l.shipper.Track(l.ref, l.request.LogTicket)
 	}
 	return nil
-}
-
-// archiveWait returns until when a stopping worker delays its Leave so that output can reach the log archive. It
-// returns zero if the worker is not stopping, has nothing left to send, or has just failed to send it.
-func (a *agent) archiveWait(now time.Time) time.Time {
-	if until := a.stop.deadline.Add(-leaveMargin); now.Before(until) && a.shipper.Pending() && !a.shipper.Stuck() {
-		return until
-	}
-	return time.Time{}
-}
-
-// leaderlessDeadline returns when a stopping worker without a session exits. That is later while it has output to
-// send, because any master accepts that without a session.
-func (a *agent) leaderlessDeadline(now time.Time) time.Time {
-	if until := a.archiveWait(now); until.After(a.stop.leaderless) {
-		return until
-	}
-	return a.stop.leaderless
 }

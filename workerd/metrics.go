@@ -173,7 +173,7 @@ func (a *agent) stats(ctx context.Context) (f agentStats, err error) {
 			executors:      make(map[model.ExecutorState]int),
 			session:        a.up != nil,
 			stopping:       a.stop.begun,
-			restarting:     a.handover != nil,
+			restarting:     a.restart.inProgress(),
 			cores:          a.offer.Cores,
 			memoryMiB:      a.offer.MemoryMiB,
 			term:           a.fence.Term(),

@@ -22,9 +22,26 @@ import (
 // Config.HealthInterval. It amounts to five minutes.
 const pythonRetryIntervals = 10
 
+// pythonEnvs builds the Python environments of jobs as supervised processes, and reports whether PySpark's packages
+// can be installed.
+//
+// No goroutine owns it: each launch uses it from its own goroutine, and it is safe for concurrent use once setUpPython
+// has returned. The agent's event loop calls only buildExited and Builder.HasUV, because the rest may block.
+type pythonEnvs struct {
+	python.Builder
+	loop       eventLoop
+	supervisor *supervisorConn
+	// setHealth puts a failure to install PySpark's packages, or "", into the offer. It runs on the event loop.
+	setHealth func(failure string)
+
+	reporting sync.Mutex // held by report, so that an older result cannot replace a newer one
+	exits     sync.Map   // for each running build's key, a chan supervisor.Exit with capacity 1
+}
+
 // setUpPython looks for uv, which gives the worker model.CapabilityPython.
 func (w *Worker) setUpPython(_ context.Context, p *parts) error {
-	conf, environ := w.cfg.Python, p.agent.launcher.Environ
+	a := p.agent
+	conf, environ := w.cfg.Python, a.launcher.Environ
 	path, err := python.FindUV(cmp.Or(conf.UV, "uv"), environ, p.accounts)
 	if err != nil {
 		w.log.Warn("not using uv", "missing_capability", model.CapabilityPython, "err", err)
@@ -33,41 +50,45 @@ func (w *Worker) setUpPython(_ context.Context, p *parts) error {
 			"missing_capability", model.CapabilityPython)
 	}
 	tool := uv.Tool{Path: path, Index: conf.Index, OmitSparkPackages: !conf.SparkPackages}
-	p.agent.python.Config = python.Config{
+	a.python = pythonEnvs{
+		loop: a, supervisor: a.supervisor,
+		setHealth: func(failure string) { a.setHealth(&a.health.python, failure) },
+	}
+	a.python.Config = python.Config{
 		Tool: tool, Worker: p.id.ID, BootID: p.id.BootID, Environ: environ,
 		Accounts: p.accounts, Cache: p.pythonCache, SelectSpark: p.spark.Select, Log: w.log,
 		DataDir: w.cfg.DataDir, Sparks: p.spark.Installed,
 	}
-	if a := p.agent; a.python.AddsPackages() { // so that the first offer has a recorded failure
-		a.setHealth(&a.health.python, a.python.SupplementFailure())
+	if a.python.AddsPackages() { // so that the first offer has a recorded failure
+		a.python.setHealth(a.python.SupplementFailure())
 	}
 	return nil
 }
 
-// watchPython keeps the report on PySpark's packages current until ctx is canceled. It polls the record of failures,
+// watch keeps the report on PySpark's packages current until ctx is canceled. It polls the record of failures,
 // because "hearth cluster install" changes that while the worker runs. It retries a failed build immediately, because
-// a new index or proxy takes a restart, and then periodically.
-func (w *Worker) watchPython(ctx context.Context, a *agent) error {
+// a new index or proxy takes a restart, and then periodically. interval is Config.HealthInterval.
+func (e *pythonEnvs) watch(ctx context.Context, interval time.Duration, builds python.Agent) error {
 	var retries sync.WaitGroup
 	defer retries.Wait()
 	retries.Go(func() {
 		for ctx.Err() == nil {
-			a.python.RetrySupplements(ctx, &launching{agent: a})
-			_ = retry.Sleep(ctx, pythonRetryIntervals*w.cfg.HealthInterval)
+			e.RetrySupplements(ctx, builds)
+			_ = retry.Sleep(ctx, pythonRetryIntervals*interval)
 		}
 	})
-	for retry.Sleep(ctx, min(sparkCheckInterval, w.cfg.HealthInterval)) == nil {
-		a.reportPython(ctx)
+	for retry.Sleep(ctx, min(sparkCheckInterval, interval)) == nil {
+		e.report(ctx)
 	}
 	return nil
 }
 
-// reportPython updates the offer from the record of failures. It may block, so the event loop must not call it.
-func (a *agent) reportPython(ctx context.Context) {
-	a.pythonReport.Lock()
-	defer a.pythonReport.Unlock()
-	failure := a.python.SupplementFailure()
-	_ = a.do(ctx, func() { a.setHealth(&a.health.python, failure) }) // if ctx is canceled, the next call reports it
+// report updates the offer from the record of failures. It may block, so the event loop must not call it.
+func (e *pythonEnvs) report(ctx context.Context) {
+	e.reporting.Lock()
+	defer e.reporting.Unlock()
+	failure := e.SupplementFailure()
+	_ = e.loop.do(ctx, func() { e.setHealth(failure) }) // if ctx is canceled, the next call reports it
 }
 
 // preparePython finds or builds the process's Python environment. Like fetchArtifacts, it holds no start slot.
@@ -78,7 +99,7 @@ func (l *launching) preparePython(ctx context.Context) (err error) {
 	own := python.Launch{Request: l.request, User: l.user, Secrets: l.secrets, Agent: l}
 	l.pythonEnv, err = l.python.Prepare(ctx, own)
 	if l.request.Spec.UsesSpark() && l.python.AddsPackages() {
-		l.reportPython(ctx)
+		l.python.report(ctx)
 	}
 	return err
 }
@@ -108,14 +129,19 @@ func (l *launching) ProposePythonLock(ctx context.Context, lock string) error {
 }
 
 // RunBuild implements python.Agent.
-func (a *agent) RunBuild(ctx context.Context, req supervisor.StartRequest) (supervisor.Exit, error) {
-	runner, exited := a.supervisor.get(), make(chan supervisor.Exit, 1)
+func (l *launching) RunBuild(ctx context.Context, req supervisor.StartRequest) (supervisor.Exit, error) {
+	return l.python.runBuild(ctx, req)
+}
+
+// runBuild starts a build's process and waits for its exit. After an error it kills the process.
+func (e *pythonEnvs) runBuild(ctx context.Context, req supervisor.StartRequest) (supervisor.Exit, error) {
+	runner, exited := e.supervisor.get(), make(chan supervisor.Exit, 1)
 	if runner == nil {
 		return supervisor.Exit{}, supervisor.ErrDisconnected
 	}
-	a.buildExits.Store(req.Key, exited)
-	defer a.buildExits.Delete(req.Key)
-	a.supervisor.hasStarted.Store(true)
+	e.exits.Store(req.Key, exited)
+	defer e.exits.Delete(req.Key)
+	e.supervisor.hasStarted.Store(true)
 	_, err := runner.Start(ctx, req)
 	for err == nil {
 		select {
@@ -124,7 +150,7 @@ func (a *agent) RunBuild(ctx context.Context, req supervisor.StartRequest) (supe
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		case <-time.After(killPollInterval):
-			if a.supervisor.get() != runner {
+			if e.supervisor.get() != runner {
 				err = supervisor.ErrDisconnected
 			}
 		}
@@ -135,13 +161,13 @@ func (a *agent) RunBuild(ctx context.Context, req supervisor.StartRequest) (supe
 	return supervisor.Exit{}, err
 }
 
-// buildExited passes an exit on to RunBuild, and releases its record.
-func (a *agent) buildExited(e supervisor.Entry) {
-	if exited, ok := a.buildExits.LoadAndDelete(e.Key); ok {
-		exited.(chan supervisor.Exit) <- *e.Exit
+// buildExited passes an exit on to runBuild, and releases its record.
+func (e *pythonEnvs) buildExited(entry supervisor.Entry) {
+	if exited, ok := e.exits.LoadAndDelete(entry.Key); ok {
+		exited.(chan supervisor.Exit) <- *entry.Exit
 	}
-	if runner := a.supervisor.get(); runner != nil {
-		a.callSupervisor(func(ctx context.Context) { _ = runner.Forget(ctx, e.Key) }) // dropBuilds tries again
+	if runner := e.supervisor.get(); runner != nil {
+		e.loop.callSupervisor(func(ctx context.Context) { _ = runner.Forget(ctx, entry.Key) }) // dropBuilds tries again
 	}
 }
 

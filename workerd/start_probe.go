@@ -83,7 +83,7 @@ func (a *agent) checkStart(ctx context.Context) (fault string) {
 func (a *agent) runProbe(ctx context.Context, runner Runner) error {
 	ctx, cancel := hang.WithTimeout(ctx, supervisorCallTimeout, hang.CPUBusy)
 	defer cancel()
-	output, err := filepath.Abs(filepath.Join(a.dataDir, probeKey))
+	output, err := filepath.Abs(filepath.Join(a.disks.dataDir, probeKey))
 	if err != nil {
 		return err
 	}

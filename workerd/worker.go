@@ -203,7 +203,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	w.assemble(&p)
 	w.markReady(&p)
 	group := lifecycle.New(stopMargin + supervisorCallTimeout)
-	p.agent.extendStop = group.Extend
+	p.agent.prepareToStop(group.Extend)
 	group.Add("control socket", p.controlServer.Run, nil)
 	group.Add("web server", func(ctx context.Context) error { return p.web.Run(ctx, p.httpL) }, nil)
 	group.Add("gRPC server", p.server.Run, nil)
@@ -235,7 +235,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	// Added last so that it stops first and can leave the cluster while the rest still runs.
 	group.Add("agent", func(ctx context.Context) error { return p.agent.run(ctx, p.sessions.Run) }, nil)
 	err = group.Run(ctx)
-	if p.agent.handedOver {
+	if p.agent.restart.handedOver {
 		if portsErr := state.SavePorts(w.cfg.DataDir, w.grpc, w.serf, w.http); portsErr != nil {
 			w.log.Warn("failed to save ports for the restart", "err", portsErr)
 		}
@@ -297,7 +297,7 @@ func (w *Worker) openWorkDir(_ context.Context, p *parts) (err error) {
 // closeWorkDir closes the work directory. Unless processes keep running for a planned restart, it first removes
 // their temporary files and secrets.
 func closeWorkDir(p *parts) error {
-	if a := p.agent; a != nil && !a.handedOver { // the supervisor has killed all processes
+	if a := p.agent; a != nil && !a.restart.handedOver { // the supervisor has killed all processes
 		hang.Call(a.dirGuard, func() (none struct{}) {
 			for id := range p.dir.Launches() {
 				a.cleanUpLaunch(id)
@@ -462,21 +462,20 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 			Environ: w.jobEnviron(p), Accounts: p.accounts, LogURL: w.webURL(p),
 			DriverTLS: drivers, Spark: p.spark, GPUs: offersGPUs,
 		},
-		artifacts:    p.artifacts,
-		members:      p.gossip.Members,
-		health:       p.health,
-		masterDial:   rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)},
-		runDiskCheck: w.diskChecker(p),
-		dataDir:      w.cfg.DataDir,
-		dirGuard:     hang.NewGuard(workDirTimeout),
-		dialAs:       w.dialAs,
-		metrics:      p.metrics,
-		cleanup:      cleanup,
-		calls:        make(chan func()),
-		requests:     make(chan wire.WorkerDown, maxQueuedRequests),
-		done:         make(chan struct{}),
-		startSlots:   make(chan struct{}, maxStartsInFlight),
+		artifacts:  p.artifacts,
+		members:    p.gossip.Members,
+		health:     p.health,
+		masterDial: rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)},
+		dirGuard:   hang.NewGuard(workDirTimeout),
+		dialAs:     w.dialAs,
+		metrics:    p.metrics,
+		cleanup:    cleanup,
+		calls:      make(chan func()),
+		requests:   make(chan wire.WorkerDown, maxQueuedRequests),
+		done:       make(chan struct{}),
+		startSlots: make(chan struct{}, maxStartsInFlight),
 	}
+	a.disks = disks{log: w.log, dataDir: w.cfg.DataDir, runCheck: w.diskChecker(p), announce: a.announceOffer}
 	w.connectStorage(p, a, cleanup)
 	if w.cfg.Advertise != w.cfg.Bind {
 		a.launcher.Bind, a.launcher.Advertise = w.cfg.Bind, w.cfg.Advertise
@@ -547,7 +546,7 @@ func (w *Worker) connectCluster(p *parts) {
 	p.sessions = session.NewManager(w.log, finder, p.agent.masterDial, p.agent, p.agent.leases)
 	p.agent.reconnect = p.sessions.Reconnect
 
-	inPlannedRestart := func() bool { return p.agent.handedOver }
+	inPlannedRestart := func() bool { return p.agent.restart.handedOver }
 	p.members = newMembership(w.log, p.gossip, finder, p.sessions.Suspect, inPlannedRestart, w.tags(p))
 	p.agent.publishIdentity = p.members.publishIdentity
 	p.agent.addSeeds = p.members.gossip.AddSeeds
