@@ -9,7 +9,7 @@ import (
 )
 
 // createToken stores a token. Expired tokens stay listed until their slots are needed.
-func (t *tx) createToken(c *replogv1.Command, p *replogv1.CreateToken) Result {
+func (t *tx) createToken(c *replogv1.Command, p *replogv1.CreateToken) error {
 	tok, err := t.newToken(c, p)
 	if err != nil {
 		return reject(model.RejectInvalid, "%v", err)
@@ -23,8 +23,8 @@ func (t *tx) createToken(c *replogv1.Command, p *replogv1.CreateToken) Result {
 			return reject(model.RejectTokenExists, "an operator token already exists: %s", id)
 		}
 	}
-	if res, ok := t.checkUID(tok.Name); !ok {
-		return res
+	if err := t.checkUID(tok.Name); err != nil {
+		return err
 	}
 	forCaller := c.GetPrincipal() == tok.Name && model.IsTokenID(c.GetCredential())
 	if t.meta.settings.Unlinked(tok.Name) && !p.GetSamePerson() && !forCaller {
@@ -42,7 +42,7 @@ func (t *tx) createToken(c *replogv1.Command, p *replogv1.CreateToken) Result {
 	t.tokens.insert([]byte(tok.ID), tok)
 	t.changed(Change{Kind: ChangeToken, Token: tok.ID})
 	t.auditLine(c, fmt.Sprintf("create %s token for %s", tok.Role, tok.Name), string(tok.ID))
-	return Result{}
+	return nil
 }
 
 // newToken validates p and builds the record.
@@ -112,22 +112,27 @@ func (t *tx) removeToken(id model.TokenID) {
 	t.changed(Change{Kind: ChangeToken, Token: id})
 }
 
-func (t *tx) revokeToken(c *replogv1.Command, p *replogv1.RevokeToken) Result {
+func (t *tx) revokeToken(c *replogv1.Command, p *replogv1.RevokeToken) error {
 	tok, ok := t.tokens.get([]byte(p.GetId()))
 	if !ok {
 		return reject(model.RejectUnknownToken, "token %q not found", p.GetId())
 	}
+	t.revoke(c, tok)
+	return nil
+}
+
+// revoke removes a token at the request of c's caller.
+func (t *tx) revoke(c *replogv1.Command, tok *model.Token) {
 	t.removeToken(tok.ID)
 	t.endPendingSignIns(tok.Name)
 	t.auditLine(c, fmt.Sprintf("revoke %s token of %s", tok.Role, tok.Name), string(tok.ID))
 	if !t.hasToken(tok.Name) {
 		t.removeConnectProperties(c, tok.Name)
 	}
-	return Result{}
 }
 
 // endSessions invalidates the session cookies of the caller's token. Applied twice, it only ends them again.
-func (t *tx) endSessions(c *replogv1.Command) Result {
+func (t *tx) endSessions(c *replogv1.Command) error {
 	tok, _ := t.tokens.edit([]byte(c.GetCredential()))
 	if tok == nil {
 		return reject(model.RejectUnknownToken, "only a caller with a token has browser sessions")
@@ -135,12 +140,12 @@ func (t *tx) endSessions(c *replogv1.Command) Result {
 	tok.Logouts++
 	tok.ChangeIndex = t.index
 	t.changed(Change{Kind: ChangeToken, Token: tok.ID})
-	return Result{}
+	return nil
 }
 
 // checkNotRevoked rejects a change of access whose token was revoked after a master had authenticated the request.
 // A client can delay the body of a request, and could otherwise undo the cleanup that follows a revocation.
-func (t *tx) checkNotRevoked(c *replogv1.Command) Result {
+func (t *tx) checkNotRevoked(c *replogv1.Command) error {
 	switch c.GetKind().(type) {
 	case *replogv1.Command_CreateToken, *replogv1.Command_RevokeToken, *replogv1.Command_LinkUser,
 		*replogv1.Command_RemoveUser, *replogv1.Command_SetSettings, *replogv1.Command_SetSecret,
@@ -150,7 +155,7 @@ func (t *tx) checkNotRevoked(c *replogv1.Command) Result {
 			return reject(model.RejectNotOwner, "%s has been revoked: log in again", c.GetCredential())
 		}
 	}
-	return Result{}
+	return nil
 }
 
 // hasToken reports whether a user has an unexpired token.

@@ -53,7 +53,7 @@ func auditQuotaKey(l *model.AuditLine) []byte {
 
 // recordAudit appends the given lines. The proposer must truncate client-supplied text; an
 // oversized line rejects the whole command.
-func (t *tx) recordAudit(p *replogv1.RecordAudit) Result {
+func (t *tx) recordAudit(p *replogv1.RecordAudit) error {
 	if n := len(p.GetLines()); n == 0 || n > model.MaxAuditLines {
 		return reject(model.RejectInvalid, "%d audit lines in one command: must be 1 to %d", n, model.MaxAuditLines)
 	}
@@ -67,7 +67,7 @@ func (t *tx) recordAudit(p *replogv1.RecordAudit) Result {
 		line.Index = t.index
 		t.addAudit(line)
 	}
-	return Result{}
+	return nil
 }
 
 func checkAuditLine(l *model.AuditLine) error {

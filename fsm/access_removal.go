@@ -11,7 +11,7 @@ import (
 
 // removeUser ends all that a user has in one step, so that neither a token nor a driver can replace what is
 // already gone. The workers' sessions then purge the user's processes and files (ADR 0038).
-func (t *tx) removeUser(c *replogv1.Command, p *replogv1.RemoveUser) Result {
+func (t *tx) removeUser(c *replogv1.Command, p *replogv1.RemoveUser) error {
 	user := p.GetName()
 	if err := model.ValidTokenName(user); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
@@ -19,16 +19,16 @@ func (t *tx) removeUser(c *replogv1.Command, p *replogv1.RemoveUser) Result {
 	t.auditLine(c, "remove user", user)
 	for _, tok := range t.tokens.collect(nil) {
 		if tok.Name == user {
-			t.revokeToken(c, &replogv1.RevokeToken{Id: string(tok.ID)})
+			t.revoke(c, tok)
 		}
 	}
-	t.deleteSecrets(c, &replogv1.DeleteSecrets{Owner: user, All: true}) // there may be none
+	_ = t.deleteSecrets(c, &replogv1.DeleteSecrets{Owner: user, All: true}) // there may be none
 	t.replaceSettings(t.meta.settings.WithoutIdentity(user))
 	t.endGeneration(c, user, max(t.meta.lastGeneration+1, t.wall))
 	for _, w := range t.workers.collect(nil) {
 		t.changed(Change{Kind: ChangeWorker, Worker: w.ID}) // wakes its session
 	}
-	return Result{}
+	return nil
 }
 
 // endGeneration kills a user's work, removes their saved properties and their full records, and records the
@@ -84,10 +84,10 @@ func (t *tx) removedSince(user string, work model.JobID) bool {
 
 // checkNotRemoved rejects a request that a master authenticated before the removal of its user, and that reaches
 // the log after it. A client can delay the body of a request.
-func (t *tx) checkNotRemoved(c *replogv1.Command) Result {
+func (t *tx) checkNotRemoved(c *replogv1.Command) error {
 	r, ok := t.removals.get([]byte(c.GetPrincipal()))
 	if !ok {
-		return Result{}
+		return nil
 	}
 	_, tokenExists := t.tokens.get([]byte(c.GetCredential()))
 	revoked := model.IsTokenID(c.GetCredential()) && !tokenExists
@@ -96,7 +96,7 @@ func (t *tx) checkNotRemoved(c *replogv1.Command) Result {
 	if revoked || removedDriver {
 		return reject(model.RejectNotOwner, "%s is no longer valid: %s", c.GetCredential(), model.RemovedReason(r.User))
 	}
-	return Result{}
+	return nil
 }
 
 func (b *builder) addRemoval(r *model.Removal) error {

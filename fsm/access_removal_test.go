@@ -111,7 +111,7 @@ func TestRemoveUser_StartsNoHistoryServerForEarlierWork(t *testing.T) {
 	tx.history.insert(rowKey(app), &withLog)
 	start := startConnect("bob", false, "")
 	start.GetStartUserServer().HistoryOf = string(app)
-	if res := tx.dispatch(start); !strings.Contains(res.Text, "user ann was removed") {
-		t.Errorf("got %+v, want a rejection", res)
+	if _, err := tx.dispatch(start); err == nil || !strings.Contains(err.Error(), "user ann was removed") {
+		t.Errorf("got %v, want a rejection", err)
 	}
 }

@@ -24,25 +24,25 @@ func validSecret(s *model.StoredSecret) error {
 	return model.ValidSecretName(s.Name)
 }
 
-func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
+func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) (Result, error) {
 	if p.GetSecret() == nil {
-		return reject(model.RejectInvalid, "the command has no secret")
+		return Result{}, reject(model.RejectInvalid, "the command has no secret")
 	}
 	s := codec.StoredSecretFromProto(p.GetSecret())
 	if err := validSecret(s); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	if s.Group() != "" && c.GetOwnOnly() {
-		return onlyOperatorsChange(s.Group())
+		return Result{}, onlyOperatorsChange(s.Group())
 	}
 	old, exists := t.secrets.get(secretKey(s.Owner, s.Name))
 	if len(p.GetReencrypts()) > 0 {
 		if !exists || !bytes.Equal(old.Ciphertext, p.GetReencrypts()) {
-			return Result{Repeated: true} // the owner has changed or deleted it since
+			return Result{Repeated: true}, nil // the owner has changed or deleted it since
 		}
 		s.UpdatedWall = old.UpdatedWall
 		t.putSecret(s)
-		return Result{}
+		return Result{}, nil
 	}
 	count, size := 1, len(s.Ciphertext)
 	for _, other := range t.secrets.collect(secretKey(s.Owner, "")) {
@@ -52,17 +52,17 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 	}
 	switch {
 	case s.Group() != "" && !t.meta.settings.HasGroup(s.Group()):
-		return reject(model.RejectInvalid,
+		return Result{}, reject(model.RejectInvalid,
 			"there is no group %s: see `hearth group list`, or create it with `hearth group add`", s.Group())
 	case s.IsWebhook() && count > model.MaxWebhooks:
-		return reject(model.RejectTooMany,
+		return Result{}, reject(model.RejectTooMany,
 			"the cluster has %d webhooks, which is the limit; delete unused ones", model.MaxWebhooks)
 	case count > model.MaxUserSecrets || size > model.MaxUserSecretBytes:
-		return reject(model.RejectTooMany,
+		return Result{}, reject(model.RejectTooMany,
 			"a user or a group may have %d secrets with %d bytes in total; delete unused ones",
 			model.MaxUserSecrets, model.MaxUserSecretBytes)
 	case !exists && t.secrets.n >= model.MaxSecrets:
-		return reject(model.RejectTooMany,
+		return Result{}, reject(model.RejectTooMany,
 			"the cluster has %d secrets, which is the limit; delete unused ones", model.MaxSecrets)
 	}
 	s.UpdatedWall = t.wall
@@ -72,27 +72,27 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 	} else {
 		t.auditLine(c, "set secret", s.Owner+"/"+s.Name)
 	}
-	return Result{}
+	return Result{}, nil
 }
 
 // onlyOperatorsChange refuses even a member, who could otherwise choose a value that the jobs of all others get.
-func onlyOperatorsChange(group string) Result {
+func onlyOperatorsChange(group string) error {
 	return reject(model.RejectNotOwner, "only an operator may change the secrets of group %s: ask one, "+
 		"or store your own secret of that name, which takes precedence", group)
 }
 
 // checkSecretGroupsKept refuses settings without a group that has secrets, which the next group of that name would get.
-func (t *tx) checkSecretGroupsKept(next *model.Settings) (Result, bool) {
+func (t *tx) checkSecretGroupsKept(next *model.Settings) error {
 	for _, g := range t.meta.settings.Groups {
 		if next.HasGroup(g.Name) {
 			continue
 		}
 		if left := t.secrets.collect(secretKey(model.GroupOwner(g.Name), "")); len(left) > 0 {
 			return reject(model.RejectInvalid, "group %s still has secrets, such as %s: "+
-				"first delete them with `hearth secret delete --group %[1]s`", g.Name, left[0].Name), false
+				"first delete them with `hearth secret delete --group %[1]s`", g.Name, left[0].Name)
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 func (t *tx) putSecret(s *model.StoredSecret) {
@@ -100,7 +100,7 @@ func (t *tx) putSecret(s *model.StoredSecret) {
 	t.secrets.insert(secretKey(s.Owner, s.Name), s)
 }
 
-func (t *tx) deleteSecrets(c *replogv1.Command, p *replogv1.DeleteSecrets) Result {
+func (t *tx) deleteSecrets(c *replogv1.Command, p *replogv1.DeleteSecrets) error {
 	if c.GetOwnOnly() && p.GetOwner() != t.callerName(c) {
 		if group := (&model.StoredSecret{Owner: p.GetOwner()}).Group(); group != "" {
 			return onlyOperatorsChange(group)
@@ -120,7 +120,7 @@ func (t *tx) deleteSecrets(c *replogv1.Command, p *replogv1.DeleteSecrets) Resul
 		t.secrets.remove(secretKey(s.Owner, s.Name))
 		t.auditLine(c, "delete secret", s.Owner+"/"+s.Name)
 	}
-	return Result{}
+	return nil
 }
 
 var errNoSecret = errors.New("no such secret")
@@ -176,10 +176,10 @@ func explainNoSecret(err error, user, name string) error {
 
 // admitSecrets checks that the caller has the required secrets of a spec. A rejection is audited, so it omits the
 // name, which may be a misplaced value.
-func (t *tx) admitSecrets(c *replogv1.Command, spec *model.JobSpec) (Result, bool) {
+func (t *tx) admitSecrets(c *replogv1.Command, spec *model.JobSpec) error {
 	secrets := spec.RequiredSecrets()
 	if len(secrets) == 0 {
-		return Result{}, true
+		return nil
 	}
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		_, err := t.callersSecret(c, secrets[target])
@@ -187,33 +187,33 @@ func (t *tx) admitSecrets(c *replogv1.Command, spec *model.JobSpec) (Result, boo
 			continue
 		}
 		if !errors.Is(err, errNoSecret) {
-			return reject(model.RejectInvalid, "secret for %s: %v", target, err), false
+			return reject(model.RejectInvalid, "secret for %s: %v", target, err)
 		}
 		defaults, _ := model.ParseSecrets(t.meta.settings.SparkDefaults[model.SparkSecretsProperty])
 		if name := defaults[target]; name == secrets[target] {
 			err = explainNoSecret(err, c.GetPrincipal(), name) // a default is public
-			return reject(model.RejectInvalid, "the job's own settings need %s, but %v", target, err), false
+			return reject(model.RejectInvalid, "the job's own settings need %s, but %v", target, err)
 		}
 		return reject(model.RejectInvalid,
 			"%s has no secret with the name that you gave for %s (not shown, in case it is a value); "+
 				"see `hearth secret list` and `hearth secret set`",
-			t.callerName(c), target), false
+			t.callerName(c), target)
 	}
-	return Result{}, true
+	return nil
 }
 
 // checkStoredSecrets checks that the owner still has the secrets of a submission that was admitted earlier. Unlike
 // admitSecrets, it names a missing one: that name has been a secret's or is a default, so it is no misplaced value.
-func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) (Result, bool) {
+func (t *tx) checkStoredSecrets(key model.JobKey, s model.JobSpec) error {
 	secrets := s.RequiredSecrets()
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		name := secrets[target]
 		if _, err := findSecret(t.secrets.get, t.meta.settings, key.Owner, key.Verified, name); err != nil {
 			err = explainNoSecret(err, key.Owner, name)
-			return reject(model.RejectInvalid, "secret for %s: %v", target, err), false
+			return reject(model.RejectInvalid, "secret for %s: %v", target, err)
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 // inheritSecretProperties protects the executors of a program that has cleared its list of secrets. They still get
@@ -254,9 +254,9 @@ func (v *View) SecretsWarning(key model.JobKey, spec *model.JobSpec) string {
 
 // admitAppSecrets also keeps a cluster-mode driver from reaching more of its owner's secrets through an
 // application.
-func (t *tx) admitAppSecrets(spec *model.JobSpec) (Result, bool) {
+func (t *tx) admitAppSecrets(spec *model.JobSpec) error {
 	if len(spec.Secrets) == 0 {
-		return Result{}, true
+		return nil
 	}
 	d, inCluster := t.findJob(spec.Driver)
 	for _, target := range slices.Sorted(maps.Keys(spec.Secrets)) {
@@ -264,14 +264,14 @@ func (t *tx) admitAppSecrets(spec *model.JobSpec) (Result, bool) {
 		case inCluster && !slices.Contains(slices.Sorted(maps.Values(d.Spec.Secrets)), spec.Secrets[target]):
 			return reject(model.RejectInvalid,
 				"secret for %s: a driver may pass on only its own secrets; submit the driver with --secret",
-				target), false
+				target)
 		case !inCluster && model.IsPropertyTarget(target):
 			return reject(model.RejectInvalid,
 				"secret for %s: a client-mode driver gets no secrets; use a variable, or `hearth spark submit`",
-				target), false
+				target)
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 // auditSecrets records which secrets a job gets. A line for each launch would let one job array

@@ -16,36 +16,36 @@ import (
 
 // signIn applies a provider's answer about a person: their role, and the groups that they have left. With a hash, it
 // also gives them a token and their new groups. A person's first token creates their user.
-func (t *tx) signIn(c *replogv1.Command, p *replogv1.SignIn) Result {
+func (t *tx) signIn(c *replogv1.Command, p *replogv1.SignIn) (Result, error) {
 	identity, known := t.meta.settings.IdentityOf(p.GetIssuer(), p.GetSubject())
 	if !known {
 		identity = model.Identity{User: p.GetName(), Issuer: p.GetIssuer(), Subject: p.GetSubject()}
-		if res, ok := t.checkNewUser(p); !ok {
-			return res
+		if err := t.checkNewUser(p); err != nil {
+			return Result{}, err
 		}
 	}
-	tok, res, ok := t.signOnToken(c, identity.User, p)
-	if !ok {
-		return res
+	tok, repeated, err := t.signOnToken(c, identity.User, p)
+	if err != nil || repeated {
+		return Result{Repeated: repeated}, err
 	}
 	role := model.Role(p.GetRole())
 	if role != model.RoleNone && p.GetAsOfIndex() < identity.ChangeIndex {
-		return reject(model.RejectInvalid, "the access of %s has changed since this sign-in began: sign in again",
-			identity.User)
+		return Result{}, reject(model.RejectInvalid,
+			"the access of %s has changed since this sign-in began: sign in again", identity.User)
 	}
 	settings := *t.meta.settings
 	groupChanges, err := followGroups(&settings, identity.User, p)
 	if err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	settings = settings.WithIdentities(t.answered(identity, role, len(groupChanges) > 0))
-	if res, ok := t.checkSettings(&settings); !ok {
-		return res
+	if err := t.checkSettings(&settings); err != nil {
+		return Result{}, err
 	}
 	person := &replogv1.Command{Principal: identity.User, From: p.GetFrom(), Wall: c.GetWall()}
 	if tok != nil {
-		if res, ok := t.makeRoomForSignIn(identity.User); !ok {
-			return res
+		if err := t.makeRoomForSignIn(identity.User); err != nil {
+			return Result{}, err
 		}
 		t.tokens.insert([]byte(tok.ID), tok)
 		t.changed(Change{Kind: ChangeToken, Token: tok.ID})
@@ -62,46 +62,49 @@ func (t *tx) signIn(c *replogv1.Command, p *replogv1.SignIn) Result {
 	}
 	for _, old := range t.signOnTokens(identity.User) {
 		if !role.Includes(old.Role) {
-			t.revokeToken(person, &replogv1.RevokeToken{Id: string(old.ID)})
+			t.revoke(person, old)
 		}
 	}
-	return Result{}
+	return Result{}, nil
 }
 
 // checkNewUser decides whether a person whom the cluster does not know may have the provider's name.
-func (t *tx) checkNewUser(p *replogv1.SignIn) (Result, bool) {
+func (t *tx) checkNewUser(p *replogv1.SignIn) error {
 	if len(p.GetHash()) == 0 {
-		return reject(model.RejectInvalid, "the user was removed during this sign-in"), false
+		return reject(model.RejectInvalid, "the user was removed during this sign-in")
 	}
 	if err := model.ValidProvidedName(p.GetName()); err != nil {
-		return reject(model.RejectNameTaken, "%v", err), false
+		return reject(model.RejectNameTaken, "%v", err)
 	}
 	if twin := t.userLike(p.GetName()); twin != "" {
-		return reject(model.RejectNameTaken, "the cluster has or had a user named %.64s", twin), false
+		return reject(model.RejectNameTaken, "the cluster has or had a user named %.64s", twin)
 	}
 	return t.checkUID(p.GetName())
 }
 
-// signOnToken returns the new token that p asks for, or nil if it asks for none.
-func (t *tx) signOnToken(c *replogv1.Command, user string, p *replogv1.SignIn) (*model.Token, Result, bool) {
+// signOnToken returns the new token that p asks for, or nil if it asks for none. If the user already has that token,
+// it returns nil and sets repeated.
+func (t *tx) signOnToken(
+	c *replogv1.Command, user string, p *replogv1.SignIn,
+) (tok *model.Token, repeated bool, err error) {
 	if len(p.GetHash()) == 0 {
-		return nil, Result{}, true
+		return nil, false, nil
 	}
-	tok, err := t.newToken(c, &replogv1.CreateToken{
+	tok, err = t.newToken(c, &replogv1.CreateToken{
 		Name: user, Role: p.GetRole(), Hash: p.GetHash(), LifetimeMs: p.GetLifetimeMs(),
 	})
 	if err != nil {
-		return nil, reject(model.RejectInvalid, "%v", err), false
+		return nil, false, reject(model.RejectInvalid, "%v", err)
 	}
 	tok.CreatedBy = model.SignOnCreator
 	old, exists := t.tokens.get([]byte(tok.ID))
 	switch {
 	case !exists:
-		return tok, Result{}, true
+		return tok, false, nil
 	case old.Hash == tok.Hash && old.Name == tok.Name:
-		return nil, Result{Repeated: true}, false
+		return nil, true, nil
 	}
-	return nil, reject(model.RejectTokenExists, "somebody else has already completed this sign-in"), false
+	return nil, false, reject(model.RejectTokenExists, "somebody else has already completed this sign-in")
 }
 
 // answered returns an identity after the provider's answer. An answer that changes nothing leaves the person's other
@@ -240,7 +243,7 @@ func (t *tx) usedNames() []string {
 
 // makeRoomForSignIn removes the user's expired tokens from single sign-on. At the user's limit, it removes the token
 // that would expire next. It changes nothing if it fails.
-func (t *tx) makeRoomForSignIn(user string) (Result, bool) {
+func (t *tx) makeRoomForSignIn(user string) error {
 	own, inUse := t.signOnTokens(user), sync.OnceValue(t.tokensInUse) // which scans all jobs
 	slices.SortStableFunc(own, func(a, b *model.Token) int { return cmp.Compare(a.ExpiresTick, b.ExpiresTick) })
 	left := len(own)
@@ -255,12 +258,12 @@ func (t *tx) makeRoomForSignIn(user string) (Result, bool) {
 	case left < len(own):
 	case left >= model.MaxSignOnTokens:
 		return reject(model.RejectTooMany, "running Spark applications use all %d tokens of %s: stop one of them",
-			left, user), false
+			left, user)
 	case t.tokens.n >= t.maxTokens()-model.ReservedTokens && !t.dropExpired():
 		return reject(model.RejectTooMany, "the cluster has %d tokens, which is the limit for single sign-on: "+
-			"ask an operator to revoke unused tokens", t.tokens.n), false
+			"ask an operator to revoke unused tokens", t.tokens.n)
 	}
-	return Result{}, true
+	return nil
 }
 
 func (t *tx) signOnTokens(user string) []*model.Token {
@@ -270,7 +273,7 @@ func (t *tx) signOnTokens(user string) []*model.Token {
 }
 
 // linkUser gives a name to a person on an operator's word. Without a subject, it confirms the user's own identity.
-func (t *tx) linkUser(c *replogv1.Command, p *replogv1.LinkUser) Result {
+func (t *tx) linkUser(c *replogv1.Command, p *replogv1.LinkUser) error {
 	identity := model.Identity{User: p.GetName(), Issuer: p.GetIssuer(), Subject: p.GetSubject(), Linked: true}
 	old, hadIdentity := t.meta.settings.Identity(identity.User)
 	if identity.Subject == "" {
@@ -291,21 +294,21 @@ func (t *tx) linkUser(c *replogv1.Command, p *replogv1.LinkUser) Result {
 		identity.Linked = true
 	}
 	settings := t.meta.settings.WithIdentities(identity)
-	if res, ok := t.checkSettings(&settings); !ok {
-		return res
+	if err := t.checkSettings(&settings); err != nil {
+		return err
 	}
-	if res, ok := t.checkUID(identity.User); !ok {
-		return res
+	if err := t.checkUID(identity.User); err != nil {
+		return err
 	}
 	t.claimUID(identity.User)
 	t.replaceSettings(settings)
 	t.auditLine(c, "link user", describeIdentity(identity))
 	if !hasUser { // any earlier sign-ins were another person's
 		for _, tok := range t.signOnTokens(identity.User) {
-			t.revokeToken(c, &replogv1.RevokeToken{Id: string(tok.ID)})
+			t.revoke(c, tok)
 		}
 	}
-	return Result{}
+	return nil
 }
 
 func describeIdentity(id model.Identity) string {

@@ -129,11 +129,12 @@ func TestCheckSettings_LeavesRoomForAnyAnswer(t *testing.T) {
 		return &s
 	}
 	tooLong := sort.Search(maxSettingsBytes, func(padding int) bool {
-		_, ok := new(tx).checkSettings(settings(padding, model.Identity{Role: model.RoleOperator, ConfirmedWall: startWall, ChangeIndex: 1}))
-		return !ok
+		err := new(tx).checkSettings(settings(padding, model.Identity{Role: model.RoleOperator, ConfirmedWall: startWall, ChangeIndex: 1}))
+		return err != nil
 	})
-	if res, ok := new(tx).checkSettings(settings(tooLong-1, model.Identity{Role: model.RoleSubmitter, ConfirmedWall: startWall, ChangeIndex: 1 << 40})); !ok {
-		t.Errorf("full settings refuse a demotion: %s", res.Text)
+	demoted := settings(tooLong-1, model.Identity{Role: model.RoleSubmitter, ConfirmedWall: startWall, ChangeIndex: 1 << 40})
+	if err := new(tx).checkSettings(demoted); err != nil {
+		t.Errorf("full settings refuse a demotion: %v", err)
 	}
 }
 

@@ -15,13 +15,13 @@ import (
 func uidKey(user string) []byte { return numKey(uint64(model.AllocatedUID(user))) } //nolint:gosec // it is positive
 
 // checkUID refuses a name whose UID another name has claimed.
-func (t *tx) checkUID(user string) (Result, bool) {
+func (t *tx) checkUID(user string) error {
 	holder, claimed := t.uids.get(uidKey(user))
 	if claimed && *holder != user {
 		return reject(model.RejectNameTaken, "the name %s would get the same Unix UID as %s, who is or was a user, "+
-			"so each could read the other's files: choose another name", user, *holder), false
+			"so each could read the other's files: choose another name", user, *holder)
 	}
-	return Result{}, true
+	return nil
 }
 
 // claimUID records a name that has passed checkUID.

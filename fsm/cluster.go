@@ -34,56 +34,57 @@ func validID(what, id string) error {
 	return nil
 }
 
-func (t *tx) initCluster(c *replogv1.InitCluster) Result {
+func (t *tx) initCluster(c *replogv1.InitCluster) (Result, error) {
 	id := codec.ClusterFromProto(c.GetCluster())
 	if t.meta.cluster == id && !id.IsZero() {
-		return Result{Repeated: true}
+		return Result{Repeated: true}, nil
 	}
 	if !t.meta.cluster.IsZero() {
-		return reject(model.RejectInitialised, "cluster is already initialized as %s", t.meta.cluster)
+		return Result{}, reject(model.RejectInitialised, "cluster is already initialized as %s", t.meta.cluster)
 	}
 	if err := validID("cluster", id.ID); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	settings := model.DefaultSettings()
 	if c.GetSettings() != nil {
 		settings = codec.SettingsFromProto(c.GetSettings())
 	}
 	if err := t.validateSettings(&settings); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	t.meta.cluster, t.meta.settings, t.meta.ticketKey = id, &settings, c.GetTicketKey()
 	t.recountAllocated()
 	t.changedOnce(ChangeCluster)
 	t.changedOnce(ChangeSettings)
-	return Result{}
+	return Result{}, nil
 }
 
-func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) Result {
+func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) (Result, error) {
 	m := codec.MasterFromProto(p.GetMaster())
 	if err := validID("master", string(m.ID)); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	for _, s := range []string{m.GRPCAddr, m.RaftAddr, m.SerfAddr, m.HTTPAddr, m.SparkAddr, m.Version} {
 		if len(s) > model.MaxNameBytes {
-			return reject(model.RejectInvalid,
+			return Result{}, reject(model.RejectInvalid,
 				"master %s: an address or the version has more than %d bytes", m.ID, model.MaxNameBytes)
 		}
 	}
 	if err := model.ValidNodeName(m.Name); err != nil {
-		return reject(model.RejectInvalid, "master %s: %v", m.ID, err)
+		return Result{}, reject(model.RejectInvalid, "master %s: %v", m.ID, err)
 	}
 	old, ok := t.masters.get([]byte(m.ID))
 	if ok && old.Removed {
-		return reject(model.RejectMasterRemoved,
+		return Result{}, reject(model.RejectMasterRemoved,
 			"master %s was removed from the cluster; restart it with an empty data directory to rejoin", m.ID)
 	}
 	if n := len(m.Key); n != 0 && n != model.MasterKeyBytes {
-		return reject(model.RejectInvalid, "master %s: its key has %d bytes, want %d", m.ID, n, model.MasterKeyBytes)
+		return Result{}, reject(model.RejectInvalid,
+			"master %s: its key has %d bytes, want %d", m.ID, n, model.MasterKeyBytes)
 	}
 	if ok && old.Key != "" && m.Key != old.Key {
 		if m.Key != "" {
-			return reject(model.RejectInvalid,
+			return Result{}, reject(model.RejectInvalid,
 				"master %s: identity key does not match the registered key; another node may be using this ID", m.ID)
 		}
 		m.Key = old.Key
@@ -92,7 +93,7 @@ func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) Res
 	if ok {
 		m.ChangeIndex = old.ChangeIndex
 		if *m == *old {
-			return Result{Repeated: true}
+			return Result{Repeated: true}, nil
 		}
 	}
 	m.ChangeIndex = t.index
@@ -107,16 +108,16 @@ func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) Res
 		t.changed(Change{Kind: ChangeMaster, Master: m.ID})
 	}
 	t.auditLine(c, "register master", string(m.ID))
-	return Result{}
+	return Result{}, nil
 }
 
-func (t *tx) removeMaster(c *replogv1.Command, p *replogv1.RemoveMaster) Result {
+func (t *tx) removeMaster(c *replogv1.Command, p *replogv1.RemoveMaster) (Result, error) {
 	old, ok := t.masters.get([]byte(p.GetId()))
 	if !ok {
-		return reject(model.RejectUnknownMaster, "master %q is not registered", p.GetId())
+		return Result{}, reject(model.RejectUnknownMaster, "master %q is not registered", p.GetId())
 	}
 	if old.Removed {
-		return Result{Repeated: true}
+		return Result{Repeated: true}, nil
 	}
 	own, first := t.masters.edit([]byte(p.GetId()))
 	own.Removed, own.ChangeIndex = true, t.index
@@ -124,10 +125,10 @@ func (t *tx) removeMaster(c *replogv1.Command, p *replogv1.RemoveMaster) Result 
 		t.changed(Change{Kind: ChangeMaster, Master: own.ID})
 	}
 	t.auditLine(c, "remove master", p.GetId())
-	return Result{}
+	return Result{}, nil
 }
 
-func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
+func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) error {
 	if n := len(p.GetSettings()); n > maxSettingChanges {
 		return reject(model.RejectTooMany, "%d settings in one command: the limit is %d", n, maxSettingChanges)
 	}
@@ -139,17 +140,17 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 			return reject(model.RejectInvalid, "%v", err)
 		}
 	}
-	if res, ok := t.checkSettings(&next); !ok {
-		return res
+	if err := t.checkSettings(&next); err != nil {
+		return err
 	}
-	if res, ok := t.checkQueuesKept(&next); !ok {
-		return res
+	if err := t.checkQueuesKept(&next); err != nil {
+		return err
 	}
-	if res, ok := t.checkSecretGroupsKept(&next); !ok {
-		return res
+	if err := t.checkSecretGroupsKept(&next); err != nil {
+		return err
 	}
 	if next.Equal(*t.meta.settings) {
-		return Result{}
+		return nil
 	}
 	before := t.meta.settings
 	t.meta.settings = &next
@@ -162,16 +163,16 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 	for _, s := range p.GetSettings() {
 		t.auditLine(c, "set setting", model.TrimReason(s.GetName()+"="+s.GetValue()))
 	}
-	return Result{}
+	return nil
 }
 
-func (t *tx) checkSettings(s *model.Settings) (Result, bool) {
+func (t *tx) checkSettings(s *model.Settings) error {
 	if err := t.validateSettings(s); err != nil {
-		return reject(model.RejectInvalid, "%v", err), false
+		return reject(model.RejectInvalid, "%v", err)
 	}
 	if n := proto.Size(codec.SettingsToProto(t.settingsToMeasure(*s))); n > maxSettingsBytes {
 		return reject(model.RejectTooMany, "the settings would take %d bytes, and the limit is %d: list fewer users",
-			n, maxSettingsBytes), false
+			n, maxSettingsBytes)
 	}
-	return Result{}, true
+	return nil
 }

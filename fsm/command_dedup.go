@@ -46,37 +46,34 @@ func commandRequest(c *replogv1.Command) string {
 
 func jobRequest(a *model.Job) string { return requestKey(a.RequestID, a.Principal, a.Credential) }
 
-// deduplicate returns the cached result of a retried command, or rejects a request that is too old
-// to check. done is false if the command must be applied.
-func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
+// deduplicate returns the cached result of a retried command, which is marked as Repeated, or rejects a request that
+// is too old to check. It returns zero values if the command must be applied.
+func (t *tx) deduplicate(c *replogv1.Command) (Result, error) {
 	id := c.GetRequestId()
 	if id == "" {
-		return Result{}, false
+		return Result{}, nil
 	}
 	key := []byte(commandRequest(c))
 	if r, ok := t.requests.get(key); ok {
-		return r.decode(), true
+		return r.decode(), nil
 	}
 	if n, ok := t.byReq.get(key); ok {
 		if a, found := t.jobs.get(numKey(n)); found {
-			return Result{Index: a.ChangeIndex, Job: a.ID, Token: a.Token, Repeated: true}, true
+			return Result{Index: a.ChangeIndex, Job: a.ID, Token: a.Token, Repeated: true}, nil
 		}
 	}
 	switch evictedThrough := t.evictedThrough(requestOwner(string(key))); {
 	case c.GetBase() < evictedThrough:
-		res = reject(model.RejectRequestExpired,
+		return Result{}, reject(model.RejectRequestExpired,
 			"request %s was created at index %d, but results before %d have been evicted; "+
 				"it may already have been applied",
 			id, c.GetBase(), evictedThrough)
 	case c.GetBase() >= t.index:
-		res = reject(model.RejectRequestExpired,
+		return Result{}, reject(model.RejectRequestExpired,
 			"request %s was created at index %d, which this cluster has not reached",
 			id, c.GetBase())
-	default:
-		return Result{}, false
 	}
-	res.Index = t.index
-	return res, true
+	return Result{}, nil
 }
 
 // evictedThrough returns a log index after which none of an owner's results has been evicted. An owner whose share

@@ -89,15 +89,15 @@ func carriedSpec(c *replogv1.Command) *replogv1.JobSpec {
 }
 
 // checkLevel rejects a command that needs a higher feature level than the cluster has.
-func checkLevel(c *replogv1.Command, have uint32) Result { return requireLevel(minLevel(c), have) }
+func checkLevel(c *replogv1.Command, have uint32) error { return requireLevel(minLevel(c), have) }
 
-func requireLevel(need, have uint32) Result {
+func requireLevel(need, have uint32) error {
 	if need > have {
 		return reject(model.RejectFeatureLevel,
 			"this request needs feature level %d, but the cluster is at level %d; "+
 				"upgrade all masters, then run `hearth operator upgrade finalize`", need, have)
 	}
-	return Result{}
+	return nil
 }
 
 // CheckLevel returns a *model.RejectedError if c needs a higher feature level than the cluster has.
@@ -107,7 +107,7 @@ func (v *View) CheckLevel(c *replogv1.Command) error {
 	if hasSparkChdir(carriedSpec(c)) { // not in minLevel, because an older leader commits a label that it does not know
 		need = max(need, FeatureLevel4)
 	}
-	return requireLevel(need, v.FeatureLevel()).Err()
+	return requireLevel(need, v.FeatureLevel())
 }
 
 // checkSupported returns an error for a feature level that this version cannot apply.

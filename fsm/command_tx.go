@@ -161,50 +161,59 @@ func (t *tx) commit() *state {
 	return next
 }
 
-// apply validates, deduplicates and dispatches one command.
+// apply applies one command, and reports a rejection in its result.
 func (t *tx) apply(c *replogv1.Command) Result {
-	if err := checkEnvelope(c); err != nil {
-		return Result{Rejection: model.RejectInvalid, Text: err.Error(), Index: t.index}
-	}
-	t.tick = max(t.tick, c.GetTick())
-	t.wall = c.GetWall()
-	if c.GetKind() == nil {
-		return Result{Text: "skipped unknown ignorable command", Index: t.index}
-	}
-	if c.GetCheckpoint() != nil { // it must not even expire records, or each checkpoint could need another
-		res := checkLevel(c, t.meta.featureLevel)
-		res.Index = t.index
-		return res
-	}
-	if res, done := t.deduplicate(c); done {
-		return res
-	}
-	res := checkLevel(c, t.meta.featureLevel)
-	if res.Rejection == model.RejectNone {
-		res = t.checkNotRemoved(c)
-	}
-	if res.Rejection == model.RejectNone {
-		res = t.execute(c)
-	}
-	res.Index = t.index
-	if res.Rejection == model.RejectNone {
-		t.restartGangs()
-		t.dropStaleHolds()
-		t.cacheResult(c, res)
-		t.makeRoom()
-		t.expireHistory()
-		t.expireNamedJobs()
+	res, err := t.tryApply(c)
+	if err != nil {
+		r, text := rejectionOf(err)
+		return Result{Rejection: r, Text: text, Index: t.index}
 	}
 	return res
 }
 
+// tryApply validates, deduplicates and dispatches one command.
+func (t *tx) tryApply(c *replogv1.Command) (Result, error) {
+	if err := checkEnvelope(c); err != nil {
+		return Result{}, model.RejectInvalid.Err(err.Error())
+	}
+	t.tick = max(t.tick, c.GetTick())
+	t.wall = c.GetWall()
+	if c.GetKind() == nil {
+		return Result{Text: "skipped unknown ignorable command", Index: t.index}, nil
+	}
+	if c.GetCheckpoint() != nil { // it must not even expire records, or each checkpoint could need another
+		return Result{Index: t.index}, checkLevel(c, t.meta.featureLevel)
+	}
+	if res, err := t.deduplicate(c); err != nil || res.Repeated {
+		return res, err
+	}
+	if err := checkLevel(c, t.meta.featureLevel); err != nil {
+		return Result{}, err
+	}
+	if err := t.checkNotRemoved(c); err != nil {
+		return Result{}, err
+	}
+	res, err := t.execute(c)
+	if err != nil {
+		return Result{}, err
+	}
+	res.Index = t.index
+	t.restartGangs()
+	t.dropStaleHolds()
+	t.cacheResult(c, res)
+	t.makeRoom()
+	t.expireHistory()
+	t.expireNamedJobs()
+	return res, nil
+}
+
 // execute runs the handler of a command under the rules of its log entry.
-func (t *tx) execute(c *replogv1.Command) Result {
+func (t *tx) execute(c *replogv1.Command) (Result, error) {
 	if t.meta.early {
 		return t.executeEarly(c)
 	}
-	if res := t.checkNotRevoked(c); res.Rejection != model.RejectNone {
-		return res
+	if err := t.checkNotRevoked(c); err != nil {
+		return Result{}, err
 	}
 	return t.dispatch(c)
 }
@@ -229,7 +238,7 @@ func checkEnvelope(c *replogv1.Command) error {
 	return nil
 }
 
-func (t *tx) dispatch(c *replogv1.Command) Result {
+func (t *tx) dispatch(c *replogv1.Command) (Result, error) {
 	switch k := c.GetKind().(type) {
 	case *replogv1.Command_InitCluster:
 		return t.initCluster(k.InitCluster)
@@ -238,23 +247,23 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 	case *replogv1.Command_RemoveMaster:
 		return t.removeMaster(c, k.RemoveMaster)
 	case *replogv1.Command_SetSettings:
-		return t.setSettings(c, k.SetSettings)
+		return Result{}, t.setSettings(c, k.SetSettings)
 	case *replogv1.Command_RaiseFeatureLevel:
-		return t.raiseFeatureLevel(k.RaiseFeatureLevel)
+		return t.raiseFeatureLevel(k.RaiseFeatureLevel), nil
 	case *replogv1.Command_RegisterWorker:
-		return t.registerWorker(c, k.RegisterWorker)
+		return Result{}, t.registerWorker(c, k.RegisterWorker)
 	case *replogv1.Command_LeaveWorker:
 		return t.leaveWorker(c, k.LeaveWorker)
 	case *replogv1.Command_MarkWorker:
 		return t.markWorker(c, k.MarkWorker)
 	case *replogv1.Command_DrainWorkers:
-		return t.drainWorkers(c, k.DrainWorkers)
+		return Result{}, t.drainWorkers(c, k.DrainWorkers)
 	case *replogv1.Command_ExcludeWorker:
 		return t.excludeWorker(c, k.ExcludeWorker)
 	case *replogv1.Command_UndrainWorkers:
 		return t.undrainWorkers(c, k.UndrainWorkers)
 	case *replogv1.Command_StopDrained:
-		return t.stopDrained(c, k.StopDrained)
+		return Result{}, t.stopDrained(c, k.StopDrained)
 	case *replogv1.Command_SubmitJob:
 		return t.submitJob(c, k.SubmitJob)
 	case *replogv1.Command_FinishApp:
@@ -262,31 +271,31 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 	case *replogv1.Command_KillJob:
 		return t.killJob(c, k.KillJob)
 	case *replogv1.Command_KillJobs:
-		return t.killJobs(c, k.KillJobs)
+		return Result{}, t.killJobs(c, k.KillJobs)
 	case *replogv1.Command_SetTargets:
 		return t.setTargets(c, k.SetTargets)
 	case *replogv1.Command_NoteApp:
 		return t.noteApp(c, k.NoteApp)
 	case *replogv1.Command_CreateToken:
-		return t.createToken(c, k.CreateToken)
+		return Result{}, t.createToken(c, k.CreateToken)
 	case *replogv1.Command_RevokeToken:
-		return t.revokeToken(c, k.RevokeToken)
+		return Result{}, t.revokeToken(c, k.RevokeToken)
 	case *replogv1.Command_EndSessions:
-		return t.endSessions(c)
+		return Result{}, t.endSessions(c)
 	case *replogv1.Command_RemoveUser:
-		return t.removeUser(c, k.RemoveUser)
+		return Result{}, t.removeUser(c, k.RemoveUser)
 	case *replogv1.Command_SignIn:
 		return t.signIn(c, k.SignIn)
 	case *replogv1.Command_LinkUser:
-		return t.linkUser(c, k.LinkUser)
+		return Result{}, t.linkUser(c, k.LinkUser)
 	case *replogv1.Command_SetSecret:
 		return t.setSecret(c, k.SetSecret)
 	case *replogv1.Command_DeleteSecrets:
-		return t.deleteSecrets(c, k.DeleteSecrets)
+		return Result{}, t.deleteSecrets(c, k.DeleteSecrets)
 	case *replogv1.Command_RecordAudit:
-		return t.recordAudit(k.RecordAudit)
+		return Result{}, t.recordAudit(k.RecordAudit)
 	case *replogv1.Command_PlaceExecutors:
-		return t.placeExecutors(k.PlaceExecutors)
+		return t.placeExecutors(k.PlaceExecutors), nil
 	case *replogv1.Command_KillExecutors:
 		return t.killExecutors(c, k.KillExecutors)
 	case *replogv1.Command_ReportExecutors:
@@ -294,32 +303,28 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 	case *replogv1.Command_ConfirmExecutors:
 		return t.confirmExecutors(k.ConfirmExecutors)
 	case *replogv1.Command_ExpireExecutors:
-		return t.expireExecutors(k.ExpireExecutors)
+		return t.expireExecutors(k.ExpireExecutors), nil
 	case *replogv1.Command_ExpireJobs:
-		return t.expireJobs(c, k.ExpireJobs)
+		return t.expireJobs(c, k.ExpireJobs), nil
 	case *replogv1.Command_Preempt:
-		return t.preempt(k.Preempt)
+		return t.preempt(k.Preempt), nil
 	case *replogv1.Command_StartUserServer:
 		return t.startUserServer(c, k.StartUserServer)
 	case *replogv1.Command_Rerun:
 		return t.rerun(c, k.Rerun)
 	case *replogv1.Command_KillDrivers:
-		return t.killDrivers(c, k.KillDrivers)
+		return t.killDrivers(c, k.KillDrivers), nil
 	case *replogv1.Command_SetSchedule:
-		return t.setSchedule(c, k.SetSchedule)
+		return Result{}, t.setSchedule(c, k.SetSchedule)
 	case *replogv1.Command_ChangeSchedule:
 		return t.changeSchedule(c, k.ChangeSchedule)
 	case *replogv1.Command_RunSchedule:
 		return t.runSchedule(c, k.RunSchedule)
 	case *replogv1.Command_CheckNamedJob:
-		return t.checkNamedJob(k.CheckNamedJob)
+		return t.checkNamedJob(k.CheckNamedJob), nil
 	}
 	// Unreachable: TestCommands_Complete checks that every command has a handler.
-	return reject(model.RejectInvalid, "the command has no handler")
-}
-
-func reject(r model.Rejection, format string, args ...any) Result {
-	return Result{Rejection: r, Text: model.TrimReason(fmt.Sprintf(format, args...))}
+	return Result{}, reject(model.RejectInvalid, "the command has no handler")
 }
 
 func (t *tx) changed(c Change) {

@@ -79,6 +79,12 @@ type PlacementResult struct {
 	Executor  model.ExecutorID // assigned ID or attempt number, if accepted
 }
 
+// placementResult returns the result of a placement or a claim, which err rejects unless it is nil.
+func placementResult(executor model.ExecutorID, err error) PlacementResult {
+	r, text := rejectionOf(err)
+	return PlacementResult{Rejection: r, Text: text, Executor: executor}
+}
+
 // Err returns nil for an accepted placement, else a *model.RejectedError.
 func (v PlacementResult) Err() error { return v.Rejection.Err(v.Text) }
 
@@ -128,11 +134,11 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 	out := Outcome{Results: make([]Result, len(cmds))}
 	for i, c := range cmds {
 		if f.Reject != nil && f.Reject(c) {
-			out.Results[i] = reject(model.RejectInvalid, "rejected by a simulated rule")
+			out.Results[i] = Result{Rejection: model.RejectInvalid, Text: "rejected by a simulated rule"}
 			continue
 		}
 		out.Results[i] = t.apply(c)
-		if c.GetCheckpoint() != nil && out.Results[i].Rejection == model.RejectNone {
+		if c.GetCheckpoint() != nil && out.Results[i].Err() == nil {
 			out.Checkpoints = append(out.Checkpoints, c.GetCheckpoint())
 		}
 	}

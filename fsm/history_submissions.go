@@ -83,17 +83,16 @@ func (t *tx) limitSubmissions(owner []byte) {
 // Submission returns what was submitted for an active or terminated job. The caller may modify it. id is that of a
 // driver, or of an application on its own. The error is a *model.RejectedError that says why there is none.
 func (v *View) Submission(id model.JobID) (model.JobSpec, error) {
-	s, res := v.readOnly().findSubmission(id)
-	return s, res.Err()
+	return v.readOnly().findSubmission(id)
 }
 
 // findSubmission is View.Submission.
-func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
+func (t *tx) findSubmission(id model.JobID) (model.JobSpec, error) {
 	j, ok := t.findJobOrEvicted(id)
 	if !ok {
 		return model.JobSpec{}, notOnRecord(id)
 	}
-	none := func(format string, args ...any) (model.JobSpec, Result) {
+	none := func(format string, args ...any) (model.JobSpec, error) {
 		return model.JobSpec{}, reject(model.RejectInvalid, "%s %s", id, fmt.Sprintf(format, args...))
 	}
 	_, full := t.findJob(id)
@@ -114,7 +113,7 @@ func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
 		return none("is a Spark Connect or History Server, which Hearth starts on demand; " +
 			"connect to it or open its page")
 	case full:
-		return t.withDirectory(submissionOf(j).Clone()), Result{}
+		return t.withDirectory(submissionOf(j).Clone()), nil
 	}
 	holder, kept := t.submissions.get(rec.SubmissionDigest)
 	if !kept {
@@ -127,10 +126,10 @@ func (t *tx) findSubmission(id model.JobID) (model.JobSpec, Result) {
 		return none("has a submission that is no longer valid; submit the job again: %v", err)
 	}
 	s.ScheduledTime = rec.ScheduledTime
-	return t.withDirectory(s), Result{}
+	return t.withDirectory(s), nil
 }
 
-func notOnRecord(id model.JobID) Result {
+func notOnRecord(id model.JobID) error {
 	return reject(model.RejectUnknownJob, "job %.64q not found; `hearth job list --all` lists the jobs on record", id)
 }
 

@@ -12,7 +12,7 @@ import (
 // size of all active work. Only a user's commands are checked, so a relaunch cannot be refused.
 
 // admitJob checks a new job, whose queue is already resolved.
-func (t *tx) admitJob(j *model.Job) (Result, bool) {
+func (t *tx) admitJob(j *model.Job) error {
 	tenant := j.Tenant()
 	// Others must be able to read the past work of a user who has lost access to its queue.
 	hasAccess := j.HistoryOf != "" && t.meta.settings.HasQueue(tenant.Queue)
@@ -22,8 +22,8 @@ func (t *tx) admitJob(j *model.Job) (Result, bool) {
 		tenant.User = d.Tenant().User
 		hasAccess = tenant == d.Tenant()
 	}
-	if res, ok := t.checkQueue(tenant); !ok && !hasAccess {
-		return res, false
+	if err := t.checkQueue(tenant); err != nil && !hasAccess {
+		return err
 	}
 	// A driver that has started must not fail because its owner has queued more drivers.
 	if ofDriver && !t.hasOpenApp(d) {
@@ -43,15 +43,15 @@ func (t *tx) hasOpenApp(d *model.Job) (found bool) {
 }
 
 // checkQueue rejects a submission to a queue that does not exist or does not list the user.
-func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
+func (t *tx) checkQueue(tenant model.Tenant) error {
 	s := t.meta.settings
 	if !s.HasQueue(tenant.Queue) {
 		return reject(model.RejectInvalid,
 			"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth queue set %[1]s`",
-			tenant.Queue, strings.Join(s.QueueNames(), ", "), model.QueueDefault), false
+			tenant.Queue, strings.Join(s.QueueNames(), ", "), model.QueueDefault)
 	}
 	if s.Admits(tenant.Queue, tenant.User) {
-		return Result{}, true
+		return nil
 	}
 	open := slices.DeleteFunc(s.QueueNames(), func(name string) bool { return !s.Admits(name, tenant.User) })
 	other := ""
@@ -60,11 +60,11 @@ func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
 	}
 	return reject(model.RejectQueueAccess,
 		"user %q may not submit to queue %s: ask an operator for access (`hearth queue set %[2]s --users`)%s",
-		tenant.User, tenant.Queue, other), false
+		tenant.User, tenant.Queue, other)
 }
 
 // checkQueuesKept rejects settings that lack the queue of a schedule, or of an active job.
-func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
+func (t *tx) checkQueuesKept(next *model.Settings) error {
 	const examples = 3
 	for _, q := range t.meta.settings.Queues {
 		if next.HasQueue(q.Name) {
@@ -74,7 +74,7 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 			if j.Schedule != nil && j.Queue == q.Name {
 				return reject(model.RejectQueueInUse, "queue %s still has schedule %s of %s: "+
 					"submit it to another queue, or remove it with `hearth schedule delete`",
-					q.Name, j.Key.Name, j.Key.Owner), false
+					q.Name, j.Key.Name, j.Key.Owner)
 			}
 		}
 		var ids []string
@@ -91,9 +91,9 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 		}
 		return reject(model.RejectQueueInUse,
 			"queue %s still has active work (%s): wait for it to finish or stop it with `hearth kill`",
-			q.Name, model.JoinFirst(ids, examples)), false
+			q.Name, model.JoinFirst(ids, examples))
 	}
-	return Result{}, true
+	return nil
 }
 
 // inBacklog reports whether a job is active and has no process. The cluster's capacity bounds the others.
@@ -102,7 +102,7 @@ func inBacklog(a *model.Job) bool { return !a.State.Terminal() && a.CoresGranted
 const quotaFix = "or ask an operator to raise the limit with `hearth settings set`"
 
 // checkQuota rejects a new job if it would exceed a quota of its user.
-func (t *tx) checkQuota(j *model.Job) (Result, bool) {
+func (t *tx) checkQuota(j *model.Job) error {
 	var replaced []model.JobID
 	if j.Spec.Replace {
 		replaced = t.unfinishedJobs(j.JobKey())
@@ -112,7 +112,7 @@ func (t *tx) checkQuota(j *model.Job) (Result, bool) {
 	waiting -= t.countWaiting(user, replaced)
 	if limit := t.meta.settings.UserWaiting; limit > 0 && waiting >= limit {
 		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: "+
-			"wait for some to start, kill some, %s", user, waiting, model.SettingUserWaiting, limit, quotaFix), false
+			"wait for some to start, kill some, %s", user, waiting, model.SettingUserWaiting, limit, quotaFix)
 	}
 	if len(replaced) > 0 || isScheduledRun(j) {
 		return t.checkSize(ownerOfJob(j), jobBytes(j), admittedWork)
@@ -151,7 +151,7 @@ const (
 
 // checkSize is the one check of every command that adds bytes to an owner's active work. owner is an ownerPrefix.
 // A command that adds nothing is always accepted.
-func (t *tx) checkSize(owner []byte, bytes int64, g growth) (Result, bool) {
+func (t *tx) checkSize(owner []byte, bytes int64, g growth) error {
 	limitMiB := t.meta.settings.UserWaitingMiB
 	limit, rule := limitMiB<<20, "the limit is"
 	if g == newWork {
@@ -159,12 +159,12 @@ func (t *tx) checkSize(owner []byte, bytes int64, g growth) (Result, bool) {
 	}
 	total := t.active.held(owner).bytes + bytes
 	if bytes <= 0 || limit == 0 || total <= limit {
-		return Result{}, true
+		return nil
 	}
 	return reject(model.RejectQuota, "the active jobs and schedules of user %q would take %d KiB of each master's "+
 		"memory, and %s %s=%s: wait for jobs to end, kill some, delete schedules, %s",
 		owner[:len(owner)-1], (total+1023)>>10, rule, model.SettingUserWaitingSize,
-		model.FormatMemory(limitMiB), quotaFix), false
+		model.FormatMemory(limitMiB), quotaFix)
 }
 
 // countWaitingJob adds j to its user's backlog, or removes it if by is -1. It ignores a job that is not inBacklog.

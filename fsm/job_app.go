@@ -11,26 +11,26 @@ import (
 
 // This file implements the commands that only an application takes.
 
-func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
+func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) (Result, error) {
 	state := model.JobState(p.GetState())
 	if !state.Terminal() || state == model.JobKilled {
-		return reject(model.RejectInvalid, "final application state must be %s, %s or %s, not %q",
+		return Result{}, reject(model.RejectInvalid, "final application state must be %s, %s or %s, not %q",
 			model.JobFinished, model.JobFailed, model.JobUnknown, p.GetState())
 	}
 	a, ok := t.findApp(model.JobID(p.GetApp()))
 	if !ok {
-		return unknownApp(p.GetApp())
+		return Result{}, unknownApp(p.GetApp())
 	}
 	byLeader := p.GetToken() == "" && c.GetRequestId() == "" && c.GetPrincipal() == principalMaster
 	if !byLeader && !a.Token.Is(model.Secret(p.GetToken())) {
-		return reject(model.RejectBadToken, "application %s: invalid application token", a.ID)
+		return Result{}, reject(model.RejectBadToken, "application %s: invalid application token", a.ID)
 	}
-	if res, over := alreadyEnded(a, state); over {
-		return res
+	if a.State.Terminal() {
+		return alreadyEnded(a, state)
 	}
 	switch d, ok := t.sparkDriverOf(&a.Spec); {
 	case a.ContextStopped:
-		return Result{Job: a.ID, Repeated: true}
+		return Result{Job: a.ID, Repeated: true}, nil
 	case ok && byLeader && state == model.JobFailed:
 		t.failApp(a, int(p.GetExitCode()), p.GetReason())
 	case ok && !t.hasLaterContext(d, a) && state == model.JobFinished:
@@ -41,66 +41,68 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 		t.endJob(a, ending{state: state, exitCode: int(p.GetExitCode()), reason: p.GetReason()})
 	}
 	t.auditLine(c, "finish app", string(a.ID))
-	return Result{Job: a.ID}
+	return Result{Job: a.ID}, nil
 }
 
 // noteApp quarantines an active application, or releases it if the reason is empty.
-func (t *tx) noteApp(c *replogv1.Command, p *replogv1.NoteApp) Result {
+func (t *tx) noteApp(c *replogv1.Command, p *replogv1.NoteApp) (Result, error) {
 	a, ok := t.findApp(model.JobID(p.GetApp()))
 	switch {
 	case !ok:
-		return unknownApp(p.GetApp())
+		return Result{}, unknownApp(p.GetApp())
 	case a.State.Terminal():
-		return jobEnded(a)
+		return Result{}, jobEnded(a)
 	}
 	quarantined := p.GetReason() != ""
 	if quarantined == a.Quarantined {
 		own, _ := t.jobs.edit(jobKey(a))
 		own.Reason = model.TrimReason(p.GetReason())
-		return Result{Job: a.ID, Repeated: true}
+		return Result{Job: a.ID, Repeated: true}, nil
 	}
 	own := t.editJob(a)
 	own.Quarantined, own.Reason = quarantined, model.TrimReason(p.GetReason())
 	t.auditLine(c, "note app", string(a.ID))
-	return Result{Job: a.ID}
+	return Result{Job: a.ID}, nil
 }
 
-func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
+func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) (Result, error) {
 	a, ok := t.findApp(model.JobID(p.GetApp()))
 	if !ok {
-		return unknownApp(p.GetApp())
+		return Result{}, unknownApp(p.GetApp())
 	}
 	if !a.Token.Is(model.Secret(p.GetToken())) {
-		return reject(model.RejectBadToken, "application %s: invalid application token", a.ID)
+		return Result{}, reject(model.RejectBadToken, "application %s: invalid application token", a.ID)
 	}
 	if a.State.Terminal() {
-		return jobEnded(a)
+		return Result{}, jobEnded(a)
 	}
 	if a.Gang() != nil {
-		return reject(model.RejectInvalid, "application %s: a gang job cannot be resized; submit another", a.ID)
+		return Result{}, reject(model.RejectInvalid,
+			"application %s: a gang job cannot be resized; submit another", a.ID)
 	}
 	added, err := t.newProfiles(a, p.GetProfiles())
 	if err != nil {
-		return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
+		return Result{}, reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 	}
 	targets, err := newTargets(a, added, p.GetTotals())
 	if err != nil {
-		return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
+		return Result{}, reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 	}
 	next := *a
 	if p.GetSetExcluded() && !t.setExcluded(&next, p.GetExcluded()) {
-		return reject(model.RejectDoesNotFit,
+		return Result{}, reject(model.RejectDoesNotFit,
 			"application %s: cannot exclude these workers, because no other worker can run it", a.ID)
 	}
 	next.Profiles, next.Targets = maps.Clone(a.Profiles), targets
 	maps.Copy(next.Profiles, added)
 	t.dropIdleProfiles(&next)
 	if size := model.SizeOf(&next.Profiles); len(added) > 0 && size > model.MaxProfilesBytes {
-		return reject(model.RejectInvalid, "application %s: its profiles would take %d KiB, and the limit is %d KiB; "+
-			"use fewer profiles, or fewer resource names in each", a.ID, size>>10, model.MaxProfilesBytes>>10)
+		return Result{}, reject(model.RejectInvalid,
+			"application %s: its profiles would take %d KiB, and the limit is %d KiB; "+
+				"use fewer profiles, or fewer resource names in each", a.ID, size>>10, model.MaxProfilesBytes>>10)
 	}
-	if res, ok := t.checkSize(ownerOfJob(a), jobStatusBytes(&next)-jobStatusBytes(a), admittedWork); !ok {
-		return res
+	if err := t.checkSize(ownerOfJob(a), jobStatusBytes(&next)-jobStatusBytes(a), admittedWork); err != nil {
+		return Result{}, err
 	}
 	app := t.editJob(a)
 	changed := len(added) > 0
@@ -128,7 +130,7 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	if app.Draining > 0 && hadPeer && app.Live[model.ProfileDefault] == 0 {
 		app.PeerReleased = true
 	}
-	return Result{Job: app.ID}
+	return Result{Job: app.ID}, nil
 }
 
 // newProfiles validates list and returns the new profiles. Profiles are immutable, so an existing

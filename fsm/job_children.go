@@ -26,33 +26,33 @@ func callingAttempt(c *replogv1.Command) (model.ExecutorRef, bool) {
 
 // driverMayRegister allows only the current attempt of a RUNNING driver to register applications
 // under that driver.
-func (t *tx) driverMayRegister(c *replogv1.Command, spec *model.JobSpec) (Result, bool) {
+func (t *tx) driverMayRegister(c *replogv1.Command, spec *model.JobSpec) error {
 	if ref, is := callingAttempt(c); is && ref != spec.Driver.Ref(spec.Attempt) {
 		return reject(model.RejectAttempt, "%s cannot register an application for driver %q, attempt %d",
-			ref, spec.Driver, spec.Attempt), false
+			ref, spec.Driver, spec.Attempt)
 	}
 	if spec.Driver == "" {
-		return Result{}, true
+		return nil
 	}
 	d, ok := t.findJob(spec.Driver)
 	switch {
 	case !ok:
-		return unknownJob(spec.Driver), false
+		return unknownJob(spec.Driver)
 	case !t.mayManage(c, d.Principal, d.Verified): // killing the application can kill the driver
 		return reject(model.RejectNotOwner,
 			"driver %s belongs to %s; "+
 				"%s may register applications only for their own drivers: "+
-				"use the driver's own credentials", d.ID, d.Principal, t.callerName(c)), false
+				"use the driver's own credentials", d.ID, d.Principal, t.callerName(c))
 	case d.State.Terminal():
-		return jobEnded(d), false
+		return jobEnded(d)
 	case d.Killing:
 		return reject(model.RejectAttempt, "driver %s is being killed; attempt %d cannot register applications",
-			d.ID, spec.Attempt), false
+			d.ID, spec.Attempt)
 	case spec.Attempt != d.Attempt || d.State != model.JobRunning:
 		return reject(model.RejectAttempt, "driver %s is %s at attempt %d; attempt %d cannot register applications",
-			d.ID, d.State, d.Attempt, spec.Attempt), false
+			d.ID, d.State, d.Attempt, spec.Attempt)
 	}
-	return Result{}, true
+	return nil
 }
 
 // appsOf returns the active applications that a job has registered. Only a driver has any.

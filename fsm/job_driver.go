@@ -17,23 +17,23 @@ func (t *tx) beginAttempt(d *model.Job, e *model.Executor, w *model.Worker) {
 	t.meta.driverCursor = w.ID
 }
 
-// overDriverLimits says how another process or hold of j would exceed max_drivers or driver_share. It returns
-// RejectNone if it would not, or if j is no driver.
-func (t *tx) overDriverLimits(j *model.Job) (model.Rejection, string) {
+// checkDriverLimits rejects another process or hold of a driver if it would exceed max_drivers or driver_share. It
+// accepts any other job.
+func (t *tx) checkDriverLimits(j *model.Job) error {
 	s := t.meta.settings
 	if !j.IsDriver() || s.MaxDrivers+s.DriverShareMilli == 0 {
-		return model.RejectNone, ""
+		return nil
 	}
 	now := t.sumsNow()
 	if placed := now.placedDrivers + now.heldDrivers; s.MaxDrivers > 0 && placed >= s.MaxDrivers {
-		return model.RejectOverTarget, fmt.Sprintf("%d drivers are placed, the limit is %d", placed, s.MaxDrivers)
+		return reject(model.RejectOverTarget, "%d drivers are placed, the limit is %d", placed, s.MaxDrivers)
 	}
 	cores, most := j.Spec.Profile.Cores, maxDriverCores(s, now.offered.Cores)
 	if s.DriverShareMilli > 0 && now.driverCores+cores > most {
-		return model.RejectOverCores,
-			fmt.Sprintf("drivers hold %d cores; %d more would exceed their share of %d", now.driverCores, cores, most)
+		return reject(model.RejectOverCores,
+			"drivers hold %d cores; %d more would exceed their share of %d", now.driverCores, cores, most)
 	}
-	return model.RejectNone, ""
+	return nil
 }
 
 // maxDriverCores returns driver_share of the offered cores, rounded down, possibly to zero. The

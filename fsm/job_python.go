@@ -25,8 +25,9 @@ func (t *tx) lockPython(e *model.Executor, lock string) {
 	if isScheduledRun(j) {
 		bytes *= 2 // the schedule keeps a copy
 	}
-	if res, ok := t.checkSize(ownerOfJob(j), bytes, admittedWork); !ok {
-		t.stopJob(j, failed(1, "cannot store the versions of the job's Python libraries: "+res.Text))
+	if err := t.checkSize(ownerOfJob(j), bytes, admittedWork); err != nil {
+		_, text := rejectionOf(err)
+		t.stopJob(j, failed(1, "cannot store the versions of the job's Python libraries: "+text))
 		return
 	}
 	if isScheduledRun(j) {

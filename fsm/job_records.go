@@ -80,15 +80,15 @@ func (t *tx) jobOf(e *model.Executor) *model.Job {
 	return j
 }
 
-func unknownJob(id model.JobID) Result {
+func unknownJob(id model.JobID) error {
 	return reject(model.RejectUnknownJob, "%s %q not found", id.Noun(), id)
 }
 
-func unknownApp(id string) Result {
+func unknownApp(id string) error {
 	return reject(model.RejectUnknownJob, "application %q not found", id)
 }
 
-func jobEnded(j *model.Job) Result {
+func jobEnded(j *model.Job) error {
 	return reject(model.RejectJobEnded, "%s %s is already %s: %s", j.ID.Noun(), j.ID, j.State, j.Reason)
 }
 

@@ -12,18 +12,18 @@ const textReplacing = "waits for the jobs that it replaces"
 
 // checkSecondCopy catches a forgotten Replace. It rejects a service or a supervised driver if its owner already runs
 // one with the same name, because two copies of a stream would write the same output.
-func (t *tx) checkSecondCopy(j *model.Job) (Result, bool) {
+func (t *tx) checkSecondCopy(j *model.Job) error {
 	if !j.Spec.Named || !j.Spec.LongRunning() || j.Spec.Replace || !isRun(j) {
-		return Result{}, true
+		return nil
 	}
 	for _, id := range t.unfinishedJobs(j.JobKey()) {
 		if old, _ := t.findJob(id); old.Spec.LongRunning() && !old.Stopped() {
 			return reject(model.RejectJobActive, "your job %q is already active as %s, and this would start a second "+
 				"copy; add --replace to stop that one first (with spark-submit, spark.hearth.driver.replace=true), "+
-				"or choose another --name", j.Spec.Name, id), false
+				"or choose another --name", j.Spec.Name, id)
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 // replaceJobs kills the jobs that have the key of next, which is admitted but not yet added. It sets next's Replaces

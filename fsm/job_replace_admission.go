@@ -33,19 +33,19 @@ func demandsOf(j *model.Job) []demand {
 }
 
 // admitReplacement rejects a job that would kill an active one, and could not start even in an idle cluster.
-func (t *tx) admitReplacement(j *model.Job) (Result, bool) {
+func (t *tx) admitReplacement(j *model.Job) error {
 	key := j.JobKey()
 	old := append(firstValues(t.unfinished.now(), stagePrefix(key, stageActive), 1),
 		firstValues(t.unfinished.now(), stagePrefix(key, stageReplacing), 1)...)
 	if len(old) == 0 {
-		return Result{}, true
+		return nil
 	}
 	problem := t.neverStarts(j.Tenant(), demandsOf(j))
 	if problem == "" {
-		return Result{}, true
+		return nil
 	}
 	return reject(model.RejectInvalid, "replace: the new job could not start, so %s was left alone: %s; "+
-		"correct the job, or first run `hearth kill %[1]s`", old[0], problem), false
+		"correct the job, or first run `hearth kill %[1]s`", old[0], problem)
 }
 
 // neverStarts says why the workers or a tenant's limits cannot meet the demands, or returns "".

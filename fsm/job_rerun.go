@@ -9,42 +9,43 @@ import (
 )
 
 // rerun starts a terminated job again, as its owner.
-func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) Result {
+func (t *tx) rerun(c *replogv1.Command, p *replogv1.Rerun) (Result, error) {
 	id := model.JobID(p.GetId())
-	key, stored, res := t.admitRerun(c, id)
-	if res.Rejection != model.RejectNone {
-		return res
+	key, stored, err := t.admitRerun(c, id)
+	if err != nil {
+		return Result{}, err
 	}
 	s := codec.SpecFromProto(p.GetSubmission())
 	if err := s.ValidateRepeatable(); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	if !sameWork(s, stored) {
-		return reject(model.RejectInvalid, "the submission differs from that of %s", id)
+		return Result{}, reject(model.RejectInvalid, "the submission differs from that of %s", id)
 	}
-	if res, ok := t.checkStoredSecrets(key, s); !ok {
-		return res
+	if err := t.checkStoredSecrets(key, s); err != nil {
+		return Result{}, err
 	}
 	var period model.Period
 	if j, ok := t.findSchedule(key); ok && j.Schedule.Record != nil {
 		period = periodOfUserRun(j.Schedule, p.GetPeriod(), stored.ScheduledTime)
 		run := userRun{scheduledTime: stored.ScheduledTime, key: period.Key, only: p.GetOnly(), rerun: true}
-		if res := t.checkUserRun(j, run); res.Rejection != model.RejectNone {
-			return res
+		if err := t.checkUserRun(j, run); err != nil {
+			return Result{}, err
 		}
 	}
 	s.PythonLock, s.ScheduledTime = "", stored.ScheduledTime
 	if s.Python.Equal(stored.Python) { // the cluster's default requirements may have changed
 		s.PythonLock = stored.PythonLock
 	}
-	res = t.submitAs(key, model.CredentialRerun, s, p.GetToken())
-	if res.Rejection == model.RejectNone {
-		if s.ScheduledTime != "" && t.meta.featureLevel >= FeatureLevel3 {
-			t.markRun(key, res.Job, period, true, p.GetOnly())
-		}
-		t.auditLine(c, "rerun "+string(id), string(res.Job))
+	res, err := t.submitAs(key, model.CredentialRerun, s, p.GetToken())
+	if err != nil {
+		return Result{}, err
 	}
-	return res
+	if s.ScheduledTime != "" && t.meta.featureLevel >= FeatureLevel3 {
+		t.markRun(key, res.Job, period, true, p.GetOnly())
+	}
+	t.auditLine(c, "rerun "+string(id), string(res.Job))
+	return res, nil
 }
 
 // sameWork reports whether two submissions differ only in what Hearth chooses for each run.
@@ -53,7 +54,7 @@ func sameWork(a, b model.JobSpec) bool {
 }
 
 // admitRerun checks that the caller may rerun a job now, and returns its key and submission. It changes nothing.
-func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, s model.JobSpec, res Result) {
+func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, s model.JobSpec, err error) {
 	j, found := t.findJobOrEvicted(id)
 	_, isDriver := callingAttempt(c)
 	switch {
@@ -68,20 +69,20 @@ func (t *tx) admitRerun(c *replogv1.Command, id model.JobID) (key model.JobKey, 
 			id, j.Principal, t.callerName(c))
 	}
 	key = j.JobKey()
-	s, res = t.findSubmission(id)
-	if res.Rejection == model.RejectNone && !j.State.Terminal() {
-		res = reject(model.RejectJobActive,
+	s, err = t.findSubmission(id)
+	if err != nil {
+		return key, s, err
+	}
+	if !j.State.Terminal() {
+		return key, s, reject(model.RejectJobActive,
 			"%s is still active; wait for it to end, or stop it with `hearth kill --wait %[1]s`", id)
 	}
-	if res.Rejection == model.RejectNone {
-		res = t.checkRerunOverlap(key, s)
-	}
-	return key, s, res
+	return key, s, t.checkRerunOverlap(key, s)
 }
 
 // checkRerunOverlap keeps a rerun from doubling a job that is meant to run once at a time, and from running beside
 // an adjacent step of its chain.
-func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) Result {
+func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) error {
 	active := t.unfinishedJobs(key)
 	j, scheduled := t.findSchedule(key)
 	switch {
@@ -96,21 +97,20 @@ func (t *tx) checkRerunOverlap(key model.JobKey, s model.JobSpec) Result {
 		return reject(model.RejectJobActive, "a rerun would start a second copy of %q, because %s is active or "+
 			"still stopping; first use `hearth kill --wait %[2]s`", key.Name, active[0])
 	}
-	return Result{}
+	return nil
 }
 
 // Applied reports whether c is a retry of a request whose result the state still has.
 func (v *View) Applied(c *replogv1.Command) bool {
-	res, done := v.readOnly().deduplicate(c)
-	return done && res.Rejection == model.RejectNone
+	res, err := v.readOnly().deduplicate(c)
+	return err == nil && res.Repeated
 }
 
 // CheckRerun returns the owner and the submission of a job, or the *model.RejectedError with which the FSM would
 // refuse to rerun it for c's caller. It does not check the secrets, which depend on the cluster's current defaults.
 // The caller may modify the submission.
 func (v *View) CheckRerun(c *replogv1.Command, id model.JobID) (model.JobKey, model.JobSpec, error) {
-	key, s, res := v.readOnly().admitRerun(c, id)
-	return key, s, res.Err()
+	return v.readOnly().admitRerun(c, id)
 }
 
 // HasOtherCode reports whether a job's submission differs from the one that its schedule has now, if it has one.

@@ -175,8 +175,9 @@ func TestRerun_NeedsItsSecretsAndAnIdleSchedule(t *testing.T) {
 
 	w.must(w.rerunBy("ann", id))
 	scheduled := w.withScheduleOf("ann", spec)
-	if _, _, got := scheduled.admitRerun(w.rerunBy("ann", id), id); got.Rejection != model.RejectJobActive {
-		t.Errorf("while a run is active: got %+v, want %s", got, model.RejectJobActive)
+	_, _, refusal := scheduled.admitRerun(w.rerunBy("ann", id), id)
+	if got, _ := rejectionOf(refusal); got != model.RejectJobActive {
+		t.Errorf("while a run is active: got %v, want %s", refusal, model.RejectJobActive)
 	}
 	w.must(deleteSecrets("ann", "db", false))
 	w.rejectedWithText(w.rerunBy("ann", id), "has the secret db")

@@ -101,12 +101,12 @@ func (t *tx) failApp(a *model.Job, exitCode int, reason string) {
 }
 
 // killContext kills an active Spark application together with its driver d.
-func (t *tx) killContext(c *replogv1.Command, d, a *model.Job, reason string) Result {
-	if res, ok := t.checkKillAccess(c, d); !ok {
-		return res
+func (t *tx) killContext(c *replogv1.Command, d, a *model.Job, reason string) (Result, error) {
+	if err := t.checkKillAccess(c, d); err != nil {
+		return Result{}, err
 	}
 	if d.Killing && a.ContextStopped {
-		return Result{Job: a.ID, Repeated: true}
+		return Result{Job: a.ID, Repeated: true}, nil
 	}
 	t.stopContext(a, reason)
 	if !d.Killing {
@@ -116,7 +116,7 @@ func (t *tx) killContext(c *replogv1.Command, d, a *model.Job, reason string) Re
 		t.editProcess(e).Cause = model.CauseKill
 	}
 	t.auditLine(c, "kill job", string(a.ID))
-	return Result{Job: a.ID}
+	return Result{Job: a.ID}, nil
 }
 
 // lostItsContext reports whether e is a driver attempt that failApp or killContext is stopping. Its

@@ -11,110 +11,116 @@ import (
 // maxTokenBytes bounds application tokens and the secrets of processes.
 const maxTokenBytes = 128
 
-func (t *tx) submitJob(c *replogv1.Command, p *replogv1.SubmitJob) Result {
+func (t *tx) submitJob(c *replogv1.Command, p *replogv1.SubmitJob) (Result, error) {
 	spec := codec.SpecFromProto(p.GetSpec())
 	return t.submit(c, &model.Job{Spec: spec, Token: model.Secret(p.GetToken()), Key: model.Secret(p.GetKey())})
 }
 
 // submit validates j, and adds it as a job of the caller. j has only its spec and what the command adds to that,
 // such as a token. submit takes ownership of it.
-func (t *tx) submit(c *replogv1.Command, j *model.Job) Result {
+func (t *tx) submit(c *replogv1.Command, j *model.Job) (Result, error) {
 	j.Spec = t.withDirectory(j.Spec)
 	if err := cmp.Or(t.checkArgs(j.Spec.Command), j.Spec.Validate()); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	j.RequestID, j.Principal = c.GetRequestId(), c.GetPrincipal()
 	j.Credential, j.Verified = c.GetCredential(), t.verified(c)
-	prepare := t.prepareApp
 	if j.IsDriver() {
-		prepare = prepareDriver
+		if err := prepareDriver(c, j); err != nil {
+			return Result{}, err
+		}
+	} else {
+		same, err := t.prepareApp(c, j)
+		if err != nil {
+			return Result{}, err
+		}
+		if same != nil {
+			return Result{Job: same.ID, Token: same.Token, Repeated: true}, nil
+		}
 	}
-	if res, ok := prepare(c, j); !ok {
-		return res
+	if err := t.admitSecrets(c, &j.Spec); err != nil {
+		return Result{}, err
 	}
-	if res, ok := t.admitSecrets(c, &j.Spec); !ok {
-		return res
+	if err := t.admitNotify(j.Spec.Notify); err != nil {
+		return Result{}, err
 	}
-	if res, ok := t.admitNotify(j.Spec.Notify); !ok {
-		return res
+	if err := t.checkSecondCopy(j); err != nil {
+		return Result{}, err
 	}
-	if res, ok := t.checkSecondCopy(j); !ok {
-		return res
-	}
-	if res, ok := t.admitAndAdd(c, j); !ok {
-		return res
+	if err := t.admitAndAdd(c, j); err != nil {
+		return Result{}, err
 	}
 	t.beginRun(j)
 	t.auditLine(c, "submit job", string(j.ID))
 	t.auditSecrets(c, j.Spec.Secrets, string(j.ID))
-	return Result{Job: j.ID, Token: j.Token}
+	return Result{Job: j.ID, Token: j.Token}, nil
 }
 
 // prepareDriver applies the rules for submitting a driver.
-func prepareDriver(c *replogv1.Command, d *model.Job) (Result, bool) {
+func prepareDriver(c *replogv1.Command, d *model.Job) error {
 	if ref, is := callingAttempt(c); is {
 		return reject(model.RejectNotOwner,
-			"%s cannot submit a driver, only register applications: %s", ref, model.DriverTokenFix), false
+			"%s cannot submit a driver, only register applications: %s", ref, model.DriverTokenFix)
 	}
 	d.Token = "" // a driver has no session
-	return Result{}, true
+	return nil
 }
 
 // prepareApp applies the rules for registering an application, and completes its spec with what it inherits from
-// its driver. It returns false if the command is refused, or if another master has already registered a.
-func (t *tx) prepareApp(c *replogv1.Command, a *model.Job) (Result, bool) {
+// its driver. If another master has already registered a, it returns that application, and a must not be added.
+func (t *tx) prepareApp(c *replogv1.Command, a *model.Job) (*model.Job, error) {
 	spec := &a.Spec
 	if n := len(a.Token); n == 0 || n > maxTokenBytes {
-		return reject(model.RejectInvalid, "token: %d bytes, want 1 to %d", n, maxTokenBytes), false
+		return nil, reject(model.RejectInvalid, "token: %d bytes, want 1 to %d", n, maxTokenBytes)
 	}
 	a.Key = "" // only a driver has a submission ID
 	if ref, is := callingAttempt(c); is && spec.Driver == "" {
 		spec.Driver, spec.Attempt = ref.Job, int(ref.Executor)
 	}
-	if res, ok := t.driverMayRegister(c, spec); !ok {
-		return res, false
+	if err := t.driverMayRegister(c, spec); err != nil {
+		return nil, err
 	}
 	if d, ok := t.findJob(spec.Driver); ok {
 		if spec.Replace {
-			return reject(model.RejectInvalid, "replace: driver %s cannot replace a job; "+
-				"submit it from outside the driver, or without replace", d.ID), false
+			return nil, reject(model.RejectInvalid, "replace: driver %s cannot replace a job; "+
+				"submit it from outside the driver, or without replace", d.ID)
 		}
 		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
 		spec.ScheduledTime, spec.TimeZone = d.Spec.ScheduledTime, d.Spec.TimeZone
 	}
 	if same, ok := t.sameSparkApp(c, *spec); ok {
-		return Result{Job: same.ID, Token: same.Token, Repeated: true}, false
+		return same, nil
 	}
 	t.requireDriversPython(spec)
 	t.inheritSparkChdir(spec)
 	t.inheritReadOnlyDir(spec)
 	t.inheritSecretProperties(spec)
 	t.inheritOptionalSecrets(spec)
-	if res, ok := t.admitAppSecrets(spec); !ok {
-		return res, false
+	if err := t.admitAppSecrets(spec); err != nil {
+		return nil, err
 	}
 	if spec.MergedInto() != "" {
 		spec.Notify = "" // its driver notifies for the whole job
 	}
 	if spec.Notify != "" && spec.Driver != "" {
-		return reject(model.RejectInvalid, "notify: a job that driver %s submits cannot notify a webhook; "+
-			"submit the driver with notify, and let it fail if the job does", spec.Driver), false
+		return nil, reject(model.RejectInvalid, "notify: a job that driver %s submits cannot notify a webhook; "+
+			"submit the driver with notify, and let it fail if the job does", spec.Driver)
 	}
-	return Result{}, true
+	return nil, nil
 }
 
 // admitAndAdd completes j, which has a valid spec and names its owner, and adds it if it is admitted.
-func (t *tx) admitAndAdd(c *replogv1.Command, j *model.Job) (Result, bool) {
-	if res, ok := t.checkUID(j.Principal); j.Verified && !ok {
-		return res, false
+func (t *tx) admitAndAdd(c *replogv1.Command, j *model.Job) error {
+	if err := t.checkUID(j.Principal); err != nil && j.Verified {
+		return err
 	}
 	t.initJob(j)
-	if res, ok := t.admitJob(j); !ok {
-		return res, false
+	if err := t.admitJob(j); err != nil {
+		return err
 	}
 	if j.Spec.Replace && !j.IsUserServer() {
-		if res, ok := t.admitReplacement(j); !ok {
-			return res, false
+		if err := t.admitReplacement(j); err != nil {
+			return err
 		}
 		t.replaceJobs(c, j)
 	}
@@ -133,7 +139,7 @@ func (t *tx) admitAndAdd(c *replogv1.Command, j *model.Job) (Result, bool) {
 		t.claimUID(j.Principal)
 	}
 	t.addJob(j)
-	return Result{}, true
+	return nil
 }
 
 // initJob gives a submitted job the next ID and its first state. It changes nothing else.

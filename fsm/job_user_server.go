@@ -13,10 +13,11 @@ import (
 // startUserServer submits a driver as a Spark Connect server of the caller. If the caller already has one with the
 // same properties, it returns that or, for a restart, kills it. One command kills and submits, so that a rejected
 // server stops no other, and a client's next request cannot start a server with the old properties in between.
-func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) Result {
+func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) (Result, error) {
 	spec := codec.SpecFromProto(p.GetSpec())
 	if !spec.IsDriver() {
-		return reject(model.RejectInvalid, "kind %.64q: a Spark Connect or History Server must be a driver", spec.Kind)
+		return Result{}, reject(model.RejectInvalid,
+			"kind %.64q: a Spark Connect or History Server must be a driver", spec.Kind)
 	}
 	if p.GetHistoryOf() != "" {
 		return t.startHistoryServer(c, model.JobID(p.GetHistoryOf()), spec)
@@ -27,34 +28,35 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	old, running := t.serverDriver(next.Key())
 	if running && !p.GetRestart() {
 		// The spec is not used, but a refusal keeps a misplaced value of a secret out of the log.
-		if res, ok := t.admitSecrets(c, &spec); !ok {
-			return res
+		if err := t.admitSecrets(c, &spec); err != nil {
+			return Result{}, err
 		}
-		return Result{Job: old.ID}
+		return Result{Job: old.ID}, nil
 	}
 	servers := t.connectServers(next.Owner())
 	saves := p.GetRestart() && !p.GetIgnoreSaved()
 	isDefault := saves || maps.Equal(next.Properties, servers.SavedProperties())
 	next.Saved = isDefault && len(next.Properties) > 0
-	if res, ok := t.admitConnectProperties(next, servers); !ok {
-		return res
+	if err := t.admitConnectProperties(next, servers); err != nil {
+		return Result{}, err
 	}
 	if spec.Replace {
-		return reject(model.RejectInvalid, "replace: a Spark Connect server cannot replace a job; remove the option")
+		return Result{}, reject(model.RejectInvalid,
+			"replace: a Spark Connect server cannot replace a job; remove the option")
 	}
 	replaced, kept := servers.Split(t.findJob, next.Properties, saves)
 	var evicted *model.Job
 	if len(kept) >= model.MaxConnectServers {
 		i := slices.IndexFunc(kept, func(d *model.Job) bool { return string(d.ID) == p.GetEvict() })
 		if i < 0 {
-			return reject(model.RejectJobActive,
+			return Result{}, reject(model.RejectJobActive,
 				"you have %d Spark Connect servers, which is the limit: try again when one is idle", len(kept))
 		}
 		evicted = kept[i]
 	}
-	res := t.submit(c, &model.Job{Spec: spec, Connect: true})
-	if res.Rejection != model.RejectNone {
-		return res
+	res, err := t.submit(c, &model.Job{Spec: spec, Connect: true})
+	if err != nil {
+		return Result{}, err
 	}
 	if saves {
 		t.unsave(servers)
@@ -68,7 +70,7 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 		t.kill(c, evicted, fmt.Sprintf("it was idle, and made room for %s, because a user can have only %d servers",
 			next.Driver, model.MaxConnectServers))
 	}
-	return res
+	return res, nil
 }
 
 // ConnectServers is the records of one user's Spark Connect servers.
@@ -134,33 +136,33 @@ func (t *tx) unsave(servers ConnectServers) {
 
 // startHistoryServer returns the History Server of an application, which it submits for the application's
 // owner if necessary. The command's principal is the viewer.
-func (t *tx) startHistoryServer(c *replogv1.Command, app model.JobID, spec model.JobSpec) Result {
+func (t *tx) startHistoryServer(c *replogv1.Command, app model.JobID, spec model.JobSpec) (Result, error) {
 	rec, ok := t.history.get(rowKey(app))
 	if !ok || rec.ID != app || rec.EventLog == nil {
-		return reject(model.RejectUnknownJob, "the history has no application %.64q with an event log", app)
+		return Result{}, reject(model.RejectUnknownJob, "the history has no application %.64q with an event log", app)
 	}
 	if t.removedSince(rec.Principal, app) {
-		return reject(model.RejectUnknownJob, "application %s has no History Server, because %s",
+		return Result{}, reject(model.RejectUnknownJob, "application %s has no History Server, because %s",
 			app, model.RemovedReason(rec.Principal))
 	}
 	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
 	if old, running := t.serverDriver(next.Key()); running {
-		return Result{Job: old.ID}
+		return Result{Job: old.ID}, nil
 	}
 	if len(t.servers.collect(historyServersPrefix(next.Owner()))) >= model.MaxHistoryServers {
-		return tooManyHistoryServers(rec.Principal)
+		return Result{}, tooManyHistoryServers(rec.Principal)
 	}
 	if err := spec.Validate(); err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
 	d := &model.Job{Spec: spec, Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}
-	if res, ok := t.admitAndAdd(c, d); !ok {
-		return res
+	if err := t.admitAndAdd(c, d); err != nil {
+		return Result{}, err
 	}
 	next.Driver = d.ID
 	t.putUserServer(next)
 	t.auditLine(c, "start History Server", string(app))
-	return Result{Job: d.ID}
+	return Result{Job: d.ID}, nil
 }
 
 // serverDriver returns the driver of a user's server, unless it is being killed.
@@ -174,7 +176,7 @@ func (t *tx) serverDriver(key string) (*model.Job, bool) {
 }
 
 // admitConnectProperties bounds saved properties, which no quota covers once their driver has ended.
-func (t *tx) admitConnectProperties(s *model.UserServer, existing ConnectServers) (Result, bool) {
+func (t *tx) admitConnectProperties(s *model.UserServer, existing ConnectServers) error {
 	bytes := 0
 	for name, value := range s.Properties {
 		if name != model.SparkRequirementsProperty { // the spec has its own limit for them
@@ -186,13 +188,13 @@ func (t *tx) admitConnectProperties(s *model.UserServer, existing ConnectServers
 	case bytes > model.MaxConnectPropertyBytes:
 		return reject(model.RejectInvalid,
 			"the Spark properties have %d bytes, and the limit is %d: pass fewer, or remove saved ones with --reset",
-			bytes, model.MaxConnectPropertyBytes), false
+			bytes, model.MaxConnectPropertyBytes)
 	case s.Saved && !hadProperties && t.servers.n >= model.MaxUserServers:
 		return reject(model.RejectTooMany,
 			"%d servers are active or have saved properties, which is the limit: use the default properties",
-			t.servers.n), false
+			t.servers.n)
 	}
-	return Result{}, true
+	return nil
 }
 
 // putUserServer replaces a user's record, or removes it if s holds nothing.
@@ -289,7 +291,7 @@ func (v *View) CountHistoryServers(owner string) (n int) {
 	return n
 }
 
-func tooManyHistoryServers(user string) Result {
+func tooManyHistoryServers(user string) error {
 	return reject(model.RejectTooMany, "%s has %d History Servers, which is the limit: one must become idle",
 		user, model.MaxHistoryServers)
 }
@@ -304,9 +306,8 @@ func (v *View) CheckHistoryServer(rec *model.HistoryRecord, spec model.JobSpec) 
 		}
 	}
 	if v.CountHistoryServers(owner) >= model.MaxHistoryServers {
-		return tooManyHistoryServers(rec.Principal).Err()
+		return tooManyHistoryServers(rec.Principal)
 	}
 	d := &model.Job{Principal: rec.Principal, Verified: rec.Verified, Spec: spec}
-	res, _ := v.readOnly().checkQuota(d)
-	return res.Err()
+	return v.readOnly().checkQuota(d)
 }

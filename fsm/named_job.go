@@ -54,16 +54,16 @@ func (t *tx) removeNamedJobsOf(user string) {
 
 // submitAs admits a valid submission as if its owner had sent it. via takes the place of the owner's credential in
 // the audit log. token is used for an application.
-func (t *tx) submitAs(key model.JobKey, via string, s model.JobSpec, token string) Result {
+func (t *tx) submitAs(key model.JobKey, via string, s model.JobSpec, token string) (Result, error) {
 	c := &replogv1.Command{Principal: key.Owner, Wall: t.wall, OwnOnly: true}
 	if key.Verified {
 		c.Credential = via
 	} else {
 		c.From = via // without either, the lines would count as the masters' own
 	}
-	res := t.submit(c, &model.Job{Spec: s, Token: model.Secret(token)})
+	res, err := t.submit(c, &model.Job{Spec: s, Token: model.Secret(token)})
 	res.Token = "" // the caller may not be the owner
-	return res
+	return res, err
 }
 
 // NamedJob looks up a named job.

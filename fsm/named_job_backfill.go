@@ -21,7 +21,7 @@ func (t *tx) anyInFlight(scope *model.BackfillScope, key model.DueKey) bool {
 	return key != 0 && slices.ContainsFunc(scope.Reached(), func(j *model.NamedJob) bool { return t.inFlight(j, key) })
 }
 
-func (t *tx) startBackfill(c *replogv1.Command, old *model.NamedJob, p *replogv1.RunSchedule) Result {
+func (t *tx) startBackfill(c *replogv1.Command, old *model.NamedJob, p *replogv1.RunSchedule) error {
 	r, record := p.GetBackfill(), old.Schedule.Record
 	if old.Schedule.Backfill.Active() {
 		stop := model.ScheduleStopBackfill
@@ -55,7 +55,7 @@ func (t *tx) startBackfill(c *replogv1.Command, old *model.NamedJob, p *replogv1
 	}
 	t.auditLine(c, "backfill schedule", fmt.Sprintf("%s from %s to %s",
 		scheduleObject(old.Key), model.FormatTime(r.GetFirstWall()), model.FormatTime(r.GetLastWall())))
-	return Result{}
+	return nil
 }
 
 // periodOr returns the period in a command. One that was computed below feature level 4 has only a time.
@@ -162,7 +162,7 @@ func (t *tx) runnableSteps(j *model.NamedJob, b *model.Backfill) []*model.NamedJ
 
 // advanceBackfill moves a backfill to the due time that the leader has chosen, or finishes it if there is none. The
 // leader passes over the times for which nothing is missing.
-func (t *tx) advanceBackfill(old *model.NamedJob, p *replogv1.RunSchedule) Result {
+func (t *tx) advanceBackfill(old *model.NamedJob, p *replogv1.RunSchedule) error {
 	was, period := old.Schedule.Backfill, codec.PeriodFromProto(p.GetPeriod())
 	inRange := was.Next != 0 && was.Next <= period.Key && period.Key <= was.Last && period.Key < period.End
 	finishes := period.Key == 0
@@ -176,12 +176,12 @@ func (t *tx) advanceBackfill(old *model.NamedJob, p *replogv1.RunSchedule) Resul
 		b.State = model.RunFinished
 		t.settleBackfills(j)
 		t.clearOwed(j, b, t.runnableSteps(j, b), model.Period{Key: b.First, End: b.End})
-		return Result{}
+		return nil
 	}
 	b.Current, b.Next = period.Key, period.Key
 	scope := t.scopeOf(j, b)
 	if t.anyInFlight(scope, period.Key) {
-		return Result{} // the leader comes back to this time when those runs have ended
+		return nil // the leader comes back to this time when those runs have ended
 	}
 	b.Next = period.End
 	if b.Next > b.Last {
@@ -197,7 +197,7 @@ func (t *tx) advanceBackfill(old *model.NamedJob, p *replogv1.RunSchedule) Resul
 			t.enqueue(t.editStep(j, name), q)
 		}
 	}
-	return Result{}
+	return nil
 }
 
 // stopBackfills stops each backfill whose current time has an entry of j that is not a success. A pause of another
@@ -275,7 +275,7 @@ func (t *tx) settleBackfills(j *model.NamedJob) {
 }
 
 // changeBackfill applies ScheduleStopBackfill or ScheduleDismissBackfill.
-func (t *tx) changeBackfill(old *model.NamedJob, action model.ScheduleAction) Result {
+func (t *tx) changeBackfill(old *model.NamedJob, action model.ScheduleAction) (Result, error) {
 	has := func(j *model.NamedJob) bool { return len(j.Schedule.Stopped) > 0 }
 	kind := "stopped"
 	if action == model.ScheduleStopBackfill {
@@ -284,20 +284,21 @@ func (t *tx) changeBackfill(old *model.NamedJob, action model.ScheduleAction) Re
 	if !has(old) {
 		steps := t.pipeline(old)
 		if i := slices.IndexFunc(steps, has); i >= 0 {
-			return reject(model.RejectInvalid, "%s has no %s backfill, but its pipeline's step %s has: name that step",
+			return Result{}, reject(model.RejectInvalid,
+				"%s has no %s backfill, but its pipeline's step %s has: name that step",
 				old.Key.Name, kind, steps[i].Key.Name)
 		}
-		return Result{Repeated: true}
+		return Result{Repeated: true}, nil
 	}
 	j := t.editNamedJob(old.Key)
 	if action == model.ScheduleStopBackfill {
 		t.stopBackfill(j, model.RunStopped, j.Key.Name, "")
-		return Result{}
+		return Result{}, nil
 	}
 	dismissed := j.Schedule.Stopped
 	j.Schedule.Stopped = nil
 	for _, b := range dismissed {
 		t.clearOwed(j, &b, t.scopeOf(j, &b).Involved(), b.Remainder())
 	}
-	return Result{}
+	return Result{}, nil
 }

@@ -89,46 +89,46 @@ func predecessorsIn(p *replogv1.SetSchedule) []string {
 }
 
 // checkPredecessors returns the first of the schedules after which the one with key is to run.
-func (t *tx) checkPredecessors(key model.JobKey, after []string) (first *model.NamedJob, _ Result, _ bool) {
+func (t *tx) checkPredecessors(key model.JobKey, after []string) (first *model.NamedJob, _ error) {
 	if len(after) > model.MaxPredecessors {
 		return nil, reject(model.RejectInvalid, "%s has %d predecessors, and the limit is %d: join some of them in "+
-			"a step of their own", key.Name, len(after), model.MaxPredecessors), false
+			"a step of their own", key.Name, len(after), model.MaxPredecessors)
 	}
 	for i, name := range after {
-		before, res, ok := t.checkPredecessor(key, name)
-		if !ok {
-			return nil, res, false
+		before, err := t.checkPredecessor(key, name)
+		if err != nil {
+			return nil, err
 		}
 		if slices.Contains(after[:i], name) {
-			return nil, reject(model.RejectInvalid, "--after names %s twice", name), false
+			return nil, reject(model.RejectInvalid, "--after names %s twice", name)
 		}
 		first = cmp.Or(first, before)
 	}
-	return first, Result{}, true
+	return first, nil
 }
 
 // checkPredecessor returns the schedule after which the one with key is to run.
-func (t *tx) checkPredecessor(key model.JobKey, after string) (*model.NamedJob, Result, bool) {
+func (t *tx) checkPredecessor(key model.JobKey, after string) (*model.NamedJob, error) {
 	if after == key.Name {
-		return nil, reject(model.RejectInvalid, "%s cannot run after itself: name another schedule", after), false
+		return nil, reject(model.RejectInvalid, "%s cannot run after itself: name another schedule", after)
 	}
 	before, ok := t.step(&model.NamedJob{Key: key}, after)
 	if !ok {
 		return nil, reject(model.RejectUnknownSchedule, "--after: user %.64q has no schedule %.64q; a step follows a "+
-			"schedule of the same owner, so submit that first, or see `hearth schedule list`", key.Owner, after), false
+			"schedule of the same owner, so submit that first, or see `hearth schedule list`", key.Owner, after)
 	}
 	if slices.ContainsFunc(t.earlierSteps(before), func(j *model.NamedJob) bool { return j.Key == key }) {
 		return nil, reject(model.RejectInvalid, "%s cannot run after %s, which already runs after %[1]s: a chain "+
-			"has no cycles, so first give %[2]s another --after or a --schedule", key.Name, after), false
+			"has no cycles, so first give %[2]s another --after or a --schedule", key.Name, after)
 	}
-	return before, Result{}, true
+	return before, nil
 }
 
 // checkMove refuses to give a schedule other predecessors, or none, while a due time is on its way through its old or
 // its new earlier steps. That time would reach the schedule twice, or never.
-func (t *tx) checkMove(j *model.NamedJob, after []string) (Result, bool) {
+func (t *tx) checkMove(j *model.NamedJob, after []string) error {
 	if slices.Equal(slices.Sorted(slices.Values(j.Schedule.Predecessors())), slices.Sorted(slices.Values(after))) {
-		return Result{}, true
+		return nil
 	}
 	earlier := append(t.earlierSteps(j), t.withEarlierSteps(j, after)...)
 	inFlight := func(r model.Run) bool { return r.State == model.RunActive && r.ScheduledTime != "" && !r.Only }
@@ -136,10 +136,10 @@ func (t *tx) checkMove(j *model.NamedJob, after []string) (Result, bool) {
 		if len(step.Schedule.Queued) > 0 || slices.ContainsFunc(step.Runs, inFlight) {
 			return reject(model.RejectJobActive, "%s cannot change its place in a chain while %s has a run that is "+
 				"active or queued: resume %[2]s if it is paused, and submit %[1]s again when that run has ended",
-				j.Key.Name, step.Key.Name), false
+				j.Key.Name, step.Key.Name)
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 // link gives a writable schedule its predecessors, or none.

@@ -68,7 +68,7 @@ type userRun struct {
 }
 
 // checkUserRun applies the rules of a pipeline to a run that a user starts.
-func (t *tx) checkUserRun(j *model.NamedJob, run userRun) Result {
+func (t *tx) checkUserRun(j *model.NamedJob, run userRun) error {
 	step := ""
 	if j.Schedule.Record == nil {
 		step = t.adjacentRunning(j, model.Run{ScheduledTime: run.scheduledTime}.DueWall())
@@ -81,13 +81,14 @@ func (t *tx) checkUserRun(j *model.NamedJob, run userRun) Result {
 			step, run.label(run.key), j.Key.Name)
 	}
 	if run.key == 0 || run.only {
-		return Result{}
+		return nil
 	}
 	predecessors := t.steps(j, j.Schedule.Predecessors())
-	if why, text := model.CheckInput(j.Key.Name, predecessors, run.key, run.label, run.rerun); text != "" {
-		return reject(why, "%s", text)
+	if err := model.CheckInput(j.Key.Name, predecessors, run.key, run.label, run.rerun); err != nil {
+		r, text := rejectionOf(err)
+		return reject(r, "%s", text) // which trims the text
 	}
-	return Result{}
+	return nil
 }
 
 func (r userRun) label(key model.DueKey) string {

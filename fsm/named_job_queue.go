@@ -137,7 +137,7 @@ func (t *tx) nextWaitingRun(j *model.NamedJob) (WaitingRun, bool) {
 }
 
 // runWaiting applies the leader's start of a WaitingRun. A queued time gets a run or a reason.
-func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) Result {
+func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) (Result, error) {
 	if old.Schedule.Record == nil {
 		return t.runWaitingLevel3(old, p)
 	}
@@ -145,28 +145,28 @@ func (t *tx) runWaiting(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	next, ok := t.nextWaitingRun(old)
 	switch {
 	case !ok || next.Wall != want.GetWall() || next.Backfill != want.GetBackfill():
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	case next.Backfill:
-		return t.advanceBackfill(old, p)
+		return Result{}, t.advanceBackfill(old, p)
 	case len(t.unfinishedJobs(old.Key)) > 0:
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	}
 	j, q := t.editNamedJob(old.Key), next.QueuedRun
 	i := j.Schedule.QueuedIndex(q.Key())
 	j.Schedule.Queued = slices.Delete(j.Schedule.Queued, i, i+1)
 	if entry, lacks := t.lackingInput(j, q); lacks {
 		t.recordNotStarted(j, q, entry)
-		return Result{}
+		return Result{}, nil
 	}
-	res := t.startRun(j.Key, p)
-	if res.Rejection != model.RejectNone {
-		t.recordNotStarted(j, q,
-			model.Run{State: model.RunSkipped, Cause: res.Rejection, Reason: res.Text, Only: q.Only})
-		return Result{}
+	res, err := t.startRun(j.Key, p)
+	if err != nil {
+		cause, reason := rejectionOf(err)
+		t.recordNotStarted(j, q, model.Run{State: model.RunSkipped, Cause: cause, Reason: reason, Only: q.Only})
+		return Result{}, nil
 	}
 	t.markRun(j.Key, res.Job, q.Period, q.BackfillIndex != 0 || !fallsBehind(j, want.GetIntervalMs()), q.Only)
 	t.editEntry(j.Key, res.Job, func(entry *model.Run) { setDue(entry, q) })
-	return res
+	return res, nil
 }
 
 // lackingInput returns the entry of a queued run that cannot start, because a predecessor has not succeeded. That one

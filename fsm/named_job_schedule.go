@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
@@ -25,23 +24,23 @@ const (
 	causeAlreadyRun model.Rejection = "ALREADY_RUN"
 )
 
-func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
+func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) error {
 	s := t.withDirectory(codec.SpecFromProto(p.GetSubmission()))
-	if res, ok := t.checkSchedulable(c, s); !ok {
-		return res
+	if err := t.checkSchedulable(c, s); err != nil {
+		return err
 	}
 	key := model.JobKey{Owner: c.GetPrincipal(), Verified: t.verified(c), Name: s.Name}
 	after := predecessorsIn(p)
-	first, res, ok := t.checkPredecessors(key, after)
-	if !ok {
-		return res
+	first, err := t.checkPredecessors(key, after)
+	if err != nil {
+		return err
 	}
 	times := timesOf(p, first)
 	if times.cron == "" || len(times.cron)+len(times.zone) > maxCronBytes {
 		return reject(model.RejectInvalid, "a cron expression and its time zone must have 1 to %d bytes", maxCronBytes)
 	}
-	if res, ok := t.admitSecrets(c, &s); !ok {
-		return res
+	if err := t.admitSecrets(c, &s); err != nil {
+		return err
 	}
 	if refusals := t.refusals(key, s); len(refusals) > 0 {
 		return refusals[0]
@@ -56,21 +55,21 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 			"first delete it with `hearth schedule delete NAME`", key.Name)
 	}
 	encoded, outline := codec.EncodeSubmission(s), outlineOf(s)
-	if res, ok := t.checkScheduleQuota(key, encoded, outline); !ok {
-		return res
+	if err := t.checkScheduleQuota(key, encoded, outline); err != nil {
+		return err
 	}
 	old, oldJob := &model.Schedule{}, (*model.NamedJob)(nil)
 	if j, ok := t.findSchedule(key); ok {
 		old, oldJob = j.Schedule, j
-		if res, ok := t.checkMove(j, after); !ok {
-			return res
+		if err := t.checkMove(j, after); err != nil {
+			return err
 		}
 	}
-	if res, ok := t.checkTimes(key, oldJob, after, times); !ok {
-		return res
+	if err := t.checkTimes(key, oldJob, after, times); err != nil {
+		return err
 	}
-	if res, ok := checkAdvance(old, p.GetAdvance()); !ok {
-		return res
+	if err := checkAdvance(old, p.GetAdvance()); err != nil {
+		return err
 	}
 	j := t.editNamedJob(key)
 	j.Queue, j.Notify = s.QueueName(), s.Notify
@@ -82,16 +81,16 @@ func (t *tx) setSchedule(c *replogv1.Command, p *replogv1.SetSchedule) Result {
 	t.link(j, after)
 	t.setTimes(j, times) // after the advance, whose due times are those of the old expression
 	t.auditLine(c, "set schedule", scheduleObject(key))
-	return Result{}
+	return nil
 }
 
-func (t *tx) checkSchedulable(c *replogv1.Command, s model.JobSpec) (Result, bool) {
+func (t *tx) checkSchedulable(c *replogv1.Command, s model.JobSpec) error {
 	if _, isDriver := callingAttempt(c); isDriver {
 		return reject(model.RejectNotOwner,
-			"a driver's credential cannot schedule a job: %s", model.DriverTokenFix), false
+			"a driver's credential cannot schedule a job: %s", model.DriverTokenFix)
 	}
 	if err := cmp.Or(t.checkArgs(s.Command), s.ValidateRepeatable()); err != nil {
-		return reject(model.RejectInvalid, "%v", err), false
+		return reject(model.RejectInvalid, "%v", err)
 	}
 	var problem string
 	switch {
@@ -102,16 +101,16 @@ func (t *tx) checkSchedulable(c *replogv1.Command, s model.JobSpec) (Result, boo
 	case s.Replace:
 		problem = "a schedule cannot replace: omit --replace, because submitting the name again updates the schedule"
 	default:
-		return Result{}, true
+		return nil
 	}
-	return reject(model.RejectInvalid, "%s", problem), false
+	return reject(model.RejectInvalid, "%s", problem)
 }
 
 // refusals lists the lasting reasons for which the FSM would not admit a schedule's submission.
-func (t *tx) refusals(key model.JobKey, s model.JobSpec) (refusals []Result) {
-	add := func(res Result, ok bool) {
-		if !ok {
-			refusals = append(refusals, res)
+func (t *tx) refusals(key model.JobKey, s model.JobSpec) (refusals []error) {
+	add := func(err error) {
+		if err != nil {
+			refusals = append(refusals, err)
 		}
 	}
 	add(t.checkQueue((&model.Job{Principal: key.Owner, Spec: s}).Tenant()))
@@ -122,15 +121,16 @@ func (t *tx) refusals(key model.JobKey, s model.JobSpec) (refusals []Result) {
 
 // Refusals says why a schedule's submission would not be admitted: for its queue, its secrets or its webhook.
 func (v *View) Refusals(key model.JobKey, s model.JobSpec) (reasons []string) {
-	for _, res := range v.readOnly().refusals(key, s) {
-		reasons = append(reasons, res.Text)
+	for _, err := range v.readOnly().refusals(key, s) {
+		_, text := rejectionOf(err)
+		reasons = append(reasons, text)
 	}
 	return reasons
 }
 
 // checkScheduleQuota checks the size of a new or changed schedule, and the number of its owner's schedules. They are
 // counted apart from the waiting jobs, or they could leave no room for their own runs.
-func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, outline *model.JobSpec) (Result, bool) {
+func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, outline *model.JobSpec) error {
 	owner, next := ownerPrefix(key.Owner, key.Verified), &model.NamedJob{Key: key}
 	if j, ok := t.findNamedJob(key); ok {
 		next = j.Clone()
@@ -140,10 +140,10 @@ func (t *tx) checkScheduleQuota(key model.JobKey, s model.EncodedSubmission, out
 		switch limit := t.meta.settings.UserWaiting; {
 		case count >= maxSchedulesPerUser:
 			return reject(model.RejectQuota, "user %q has %d schedules, which is the most for one user: delete some",
-				key.Owner, count), false
+				key.Owner, count)
 		case limit > 0 && count >= limit:
 			return reject(model.RejectQuota, "user %q has %d schedules, and the limit is %s=%d: delete some, %s",
-				key.Owner, count, model.SettingUserWaiting, limit, quotaFix), false
+				key.Owner, count, model.SettingUserWaiting, limit, quotaFix)
 		}
 		next.Schedule = &model.Schedule{}
 	}
@@ -162,64 +162,64 @@ func (t *tx) findSchedule(key model.JobKey) (*model.NamedJob, bool) {
 func scheduleObject(key model.JobKey) string { return key.QualifiedOwner() + "/" + key.Name }
 
 // authorizeSchedule looks up a schedule, and checks that the caller may pause, resume or run it.
-func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.NamedJob, Result, bool) {
+func (t *tx) authorizeSchedule(c *replogv1.Command, key model.JobKey) (*model.NamedJob, error) {
 	j, ok := t.findSchedule(key)
 	_, isDriver := callingAttempt(c)
 	switch {
 	case !ok:
-		return nil, reject(model.RejectUnknownSchedule, "user %.64q has no schedule %.64q", key.Owner, key.Name), false
+		return nil, reject(model.RejectUnknownSchedule, "user %.64q has no schedule %.64q", key.Owner, key.Name)
 	case isDriver:
 		return nil, reject(model.RejectNotOwner,
-			"a driver's credential cannot use a schedule: %s", model.DriverTokenFix), false
+			"a driver's credential cannot use a schedule: %s", model.DriverTokenFix)
 	case !t.mayRun(c, j):
 		return nil, reject(model.RejectNotOwner,
 			"schedule %s belongs to %s; %s may not run or change it: ask %[2]s, or an operator for the grant run",
-			key.Name, key.Owner, t.callerName(c)), false
+			key.Name, key.Owner, t.callerName(c))
 	}
-	return j, Result{}, true
+	return j, nil
 }
 
-func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) Result {
-	old, res, ok := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
-	if !ok {
-		return res
+func (t *tx) changeSchedule(c *replogv1.Command, p *replogv1.ChangeSchedule) (Result, error) {
+	old, err := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
+	if err != nil {
+		return Result{}, err
 	}
 	switch model.ScheduleAction(p.GetAction()) {
 	case model.SchedulePause:
 		if old.Schedule.Paused && !old.Schedule.Backfill.Active() {
-			return Result{Repeated: true}
+			return Result{Repeated: true}, nil
 		}
 		j := t.editNamedJob(old.Key)
 		j.Schedule.Paused = true
 		t.stopBackfill(j, model.RunPaused, j.Key.Name, "")
 	case model.ScheduleStopBackfill, model.ScheduleDismissBackfill:
-		res := t.changeBackfill(old, model.ScheduleAction(p.GetAction()))
-		if res.Rejection != model.RejectNone || res.Repeated {
-			return res
+		res, err := t.changeBackfill(old, model.ScheduleAction(p.GetAction()))
+		if err != nil || res.Repeated {
+			return res, err
 		}
 	case model.ScheduleResume:
 		if !old.Schedule.Paused {
-			return Result{Repeated: true}
+			return Result{Repeated: true}, nil
 		}
-		if res, ok := checkAdvance(old.Schedule, p.GetAdvance()); !ok {
-			return res
+		if err := checkAdvance(old.Schedule, p.GetAdvance()); err != nil {
+			return Result{}, err
 		}
 		j := t.editNamedJob(old.Key)
 		j.Schedule.Paused = false
 		t.advance(j, p.GetAdvance())
 	case model.ScheduleDelete:
-		if res := t.deleteSchedule(c, old); res.Rejection != model.RejectNone {
-			return res
+		if err := t.deleteSchedule(c, old); err != nil {
+			return Result{}, err
 		}
 	default:
-		return reject(model.RejectInvalid, "unknown action %.64q on a schedule: use %s, %s or %s",
+		return Result{}, reject(model.RejectInvalid, "unknown action %.64q on a schedule: use %s, %s or %s",
 			p.GetAction(), model.SchedulePause, model.ScheduleResume, model.ScheduleDelete)
 	}
 	t.auditLine(c, p.GetAction()+" schedule", scheduleObject(old.Key))
-	return Result{}
+	return Result{}, nil
 }
 
-func (t *tx) deleteSchedule(c *replogv1.Command, old *model.NamedJob) Result {
+func (t *tx) deleteSchedule(c *replogv1.Command, old *model.NamedJob) error {
 	if !t.mayManage(c, old.Key.Owner, old.Key.Verified) {
 		return reject(model.RejectNotOwner, "schedule %s belongs to %s; %s may not delete it: pause it, "+
 			"or ask %[2]s or an operator", old.Key.Name, old.Key.Owner, t.callerName(c))
@@ -236,56 +236,56 @@ func (t *tx) deleteSchedule(c *replogv1.Command, old *model.NamedJob) Result {
 		j.Runs[i].Extra = j.Runs[i].Extra && j.Runs[i].State != model.RunActive
 	}
 	t.outlines.remove(namedJobKey(old.Key))
-	return Result{}
+	return nil
 }
 
 // runSchedule dispatches the four commands that share a message: two of the leader, and two of a user.
-func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) Result {
-	j, res, ok := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
+func (t *tx) runSchedule(c *replogv1.Command, p *replogv1.RunSchedule) (Result, error) {
+	j, err := t.authorizeSchedule(c, codec.JobKeyFromProto(p.GetKey()))
 	switch {
-	case !ok:
-		return res
+	case err != nil:
+		return Result{}, err
 	case j.Schedule.SubmitIndex != p.GetSubmitIndex():
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	case p.GetAdvance() != nil:
 		return t.runDue(j, p)
 	case p.GetWaiting() != nil:
 		return t.runWaiting(j, p)
 	}
-	if res, ok := t.authorizeOtherSteps(c, j, p); !ok {
-		return res
+	if err := t.authorizeOtherSteps(c, j, p); err != nil {
+		return Result{}, err
 	}
 	if p.GetBackfill() != nil {
-		return t.startBackfill(c, j, p)
+		return Result{}, t.startBackfill(c, j, p)
 	}
 	return t.runByHand(c, j, p)
 }
 
 // authorizeOtherSteps checks that the caller may run all steps that a run or a backfill of j can cause to run.
-func (t *tx) authorizeOtherSteps(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSchedule) (Result, bool) {
+func (t *tx) authorizeOtherSteps(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSchedule) error {
 	scope := t.scopeOf(j, &model.Backfill{Missing: p.GetBackfill().GetMissing(), Only: p.GetOnly()})
 	for _, step := range scope.Reached() {
 		if !t.mayRun(c, step) {
 			return reject(model.RejectNotOwner, "%s runs with %s in the queue %s, where %s has no grant to run it: "+
-				"add --only, or ask %s", step.Key.Name, j.Key.Name, step.Queue, t.callerName(c), j.Key.Owner), false
+				"add --only, or ask %s", step.Key.Name, j.Key.Name, step.Queue, t.callerName(c), j.Key.Owner)
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 // runByHand starts one run at a user's request, for a past due time or for the present time.
-func (t *tx) runByHand(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSchedule) Result {
+func (t *tx) runByHand(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSchedule) (Result, error) {
 	needsDueTime := j.Schedule.Record != nil && j.Schedule.After != "" && !p.GetOnly()
 	if needsDueTime && !p.GetPast() {
-		return reject(model.RejectNoInput, model.TextNeedsDueTime, j.Key.Name)
+		return Result{}, reject(model.RejectNoInput, model.TextNeedsDueTime, j.Key.Name)
 	}
 	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
-		return reject(model.RejectJobActive,
+		return Result{}, reject(model.RejectJobActive,
 			"schedule %s has the active run %s: wait for it, or stop it with `hearth kill --wait`",
 			j.Key.Name, active[0])
 	}
 	if p.GetSubmission() == nil && p.GetRefusal() == "" {
-		return scheduleChanged() // the leader has expected a refusal, and has prepared no job
+		return Result{}, scheduleChanged() // the leader has expected a refusal, and has prepared no job
 	}
 	run := userRun{scheduledTime: codec.SpecFromProto(p.GetSubmission()).ScheduledTime, only: p.GetOnly()}
 	period := periodOfUserRun(j.Schedule, p.GetPeriod(), run.scheduledTime)
@@ -293,15 +293,16 @@ func (t *tx) runByHand(c *replogv1.Command, j *model.NamedJob, p *replogv1.RunSc
 		period = model.DueKey(-model.Run{ScheduledTime: run.scheduledTime}.DueWall()).Alone()
 	}
 	run.key = period.Key
-	if res := t.checkUserRun(j, run); res.Rejection != model.RejectNone {
-		return res
+	if err := t.checkUserRun(j, run); err != nil {
+		return Result{}, err
 	}
-	res := t.startRun(j.Key, p)
-	if res.Rejection == model.RejectNone {
-		t.markRun(j.Key, res.Job, period, p.GetPast(), p.GetOnly())
-		t.auditLine(c, "run schedule", string(res.Job))
+	res, err := t.startRun(j.Key, p)
+	if err != nil {
+		return Result{}, err
 	}
-	return res
+	t.markRun(j.Key, res.Job, period, p.GetPast(), p.GetOnly())
+	t.auditLine(c, "run schedule", string(res.Job))
+	return res, nil
 }
 
 // periodOfUserRun returns the period of a run that a user starts. It is zero below feature level 4, and for a job
@@ -315,44 +316,45 @@ func periodOfUserRun(s *model.Schedule, given *replogv1.Period, scheduledTime st
 }
 
 // runDue applies the leader's decision about a schedule. If that has a due time, it gets a run or a reason.
-func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
+func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) (Result, error) {
 	advance, due := p.GetAdvance(), p.GetDueWall()
-	if res, ok := checkAdvance(old.Schedule, advance); !ok {
-		return res
+	if err := checkAdvance(old.Schedule, advance); err != nil {
+		return Result{}, err
 	}
 	if old.Schedule.Paused {
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	}
 	if due == 0 {
 		t.advance(t.editNamedJob(old.Key), advance)
-		return Result{}
+		return Result{}, nil
 	}
 	if due <= markAfter(old.Schedule, advance) || due < advance.GetFromWall() || due >= advance.GetNextDueWall() {
-		return reject(model.RejectInvalid, "%s is not a pending due time", model.RFC3339(due))
+		return Result{}, reject(model.RejectInvalid, "%s is not a pending due time", model.RFC3339(due))
 	}
 	var period model.Period
 	delayed := t.delaysDueTimes(old)
 	if record := old.Schedule.Record; record != nil {
 		period = periodOr(p.GetPeriod(), due)
 		if !record.Covers(period.Key) {
-			return scheduleChanged() // the leader has computed the command below feature level 4
+			return Result{}, scheduleChanged() // the leader has computed the command below feature level 4
 		}
 		delayed = delayed || t.blocker(old, period.Key, true) != ""
 	}
-	cause, reason := t.reasonToSkip(old, due)
+	skip := t.reasonToSkip(old, due)
+	cause, reason := rejectionOf(skip)
 	waits := cause != causeAlreadyRun && delayed
 	// A restore, or a move of the hour, can make a date due again.
 	repeats := cause != causeAlreadyRun && hasRun(old, period.Key)
 	unprepared := p.GetSubmission() == nil && p.GetRefusal() == ""
-	if cause == model.RejectNone && !waits && !repeats && unprepared {
-		return scheduleChanged() // the leader has expected a skip, but the previous run has just ended
+	if skip == nil && !waits && !repeats && unprepared {
+		return Result{}, scheduleChanged() // the leader has expected a skip, but the previous run has just ended
 	}
 	j := t.editNamedJob(old.Key)
 	t.advance(j, advance)
 	extendDueSpan(j, due)
 	j.Schedule.LastDueWall = due
 	if repeats {
-		return Result{}
+		return Result{}, nil
 	}
 	entry := model.Run{
 		State: model.RunSkipped, Due: model.Span{FirstWall: due, LastWall: due}, DueCount: 1, Period: period,
@@ -360,24 +362,24 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) Result {
 	if waits {
 		addDueSpan(j, entry.Due)
 		t.enqueue(j, model.QueuedRun{Wall: due, TimeZone: j.Schedule.TimeZone, Scheduled: true, Period: period})
-		return Result{}
+		return Result{}, nil
 	}
-	if cause != model.RejectNone {
+	if skip != nil {
 		entry.Cause, entry.Reason = cause, reason
 		t.recordNoRun(j, entry)
-		return Result{}
+		return Result{}, nil
 	}
-	res := t.startRun(j.Key, p)
-	if res.Rejection != model.RejectNone {
-		entry.Cause, entry.Reason = res.Rejection, res.Text
+	res, err := t.startRun(j.Key, p)
+	if err != nil {
+		entry.Cause, entry.Reason = rejectionOf(err)
 		t.recordNoRun(j, entry)
-		return Result{}
+		return Result{}, nil
 	}
 	if i := entryIndex(j, res.Job); i >= 0 {
 		j.Runs[i].Due, j.Runs[i].DueCount, j.Runs[i].Period = entry.Due, 1, period
 	}
 	addDueSpan(j, entry.Due)
-	return res
+	return res, nil
 }
 
 // extendDueSpan extends the span that ends at the schedule's mark, if there is one, to the next due time.
@@ -403,61 +405,65 @@ func addDueSpan(j *model.NamedJob, span model.Span) {
 	}
 }
 
-// reasonToSkip says why a pending due time must not start a job, or returns model.RejectNone. Such a time can have a
-// run only if the schedule was deleted, which forgets LastDueWall, and was then submitted again.
-func (t *tx) reasonToSkip(j *model.NamedJob, due int64) (cause model.Rejection, reason string) {
+// reasonToSkip says why a pending due time must not start a job, or returns nil. Such a time can have a run only if
+// the schedule was deleted, which forgets LastDueWall, and was then submitted again.
+func (t *tx) reasonToSkip(j *model.NamedJob, due int64) error {
 	if slices.ContainsFunc(j.DueSpans, func(s model.Span) bool { return s.Contains(due) }) {
-		return causeAlreadyRun, "a deleted schedule of this name has already run for this period; " +
-			"to run it again, use another --name"
+		return reject(causeAlreadyRun, "a deleted schedule of this name has already run for this period; "+
+			"to run it again, use another --name")
 	}
 	if active := t.unfinishedJobs(j.Key); len(active) > 0 {
-		return model.RejectJobActive, fmt.Sprintf("the previous run, %s, is still active", active[0])
+		return reject(model.RejectJobActive, "the previous run, %s, is still active", active[0])
 	}
-	return model.RejectNone, ""
+	return nil
 }
 
 // startRun submits the job that the proposer has prepared.
-func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) Result {
+func (t *tx) startRun(key model.JobKey, p *replogv1.RunSchedule) (Result, error) {
 	if p.GetRefusal() != "" {
-		return reject(model.RejectInvalid, "%s", p.GetRefusal())
+		return Result{}, reject(model.RejectInvalid, "%s", p.GetRefusal())
 	}
 	s := codec.SpecFromProto(p.GetSubmission())
-	if res, ok := t.checkSchedulable(nil, s); !ok {
-		return res
+	if err := t.checkSchedulable(nil, s); err != nil {
+		return Result{}, err
 	}
 	if s.Name != key.Name {
-		return reject(model.RejectInvalid, "schedule %s cannot start a job with the name %s", key.Name, s.Name)
+		return Result{}, reject(model.RejectInvalid,
+			"schedule %s cannot start a job with the name %s", key.Name, s.Name)
 	}
-	if res, ok := t.checkStoredSecrets(key, s); !ok {
-		return res
+	if err := t.checkStoredSecrets(key, s); err != nil {
+		return Result{}, err
 	}
-	res := t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
-	if res.Rejection == model.RejectNone && !p.GetPast() && p.GetWaiting() == nil {
+	res, err := t.submitAs(key, model.CredentialSchedule, s, p.GetToken())
+	if err != nil {
+		return Result{}, err
+	}
+	if !p.GetPast() && p.GetWaiting() == nil {
 		t.editEntry(key, res.Job, func(entry *model.Run) { entry.Extra = false }) // it has the latest due time
 	}
-	return res
+	return res, nil
 }
 
 // scheduleChanged rejects a command that was computed from an earlier state. The proposer computes it again.
-func scheduleChanged() Result {
+func scheduleChanged() error {
 	return reject(model.RejectTransition, "the schedule has just changed; try again")
 }
 
-func checkAdvance(s *model.Schedule, a *replogv1.Advance) (Result, bool) {
+func checkAdvance(s *model.Schedule, a *replogv1.Advance) error {
 	if a == nil || a.GetFromWall() != s.NextDueWall {
-		return scheduleChanged(), false
+		return scheduleChanged()
 	}
 	if entry := a.GetPassed(); entry != nil && !codec.RunFromProto(entry).Passed() {
-		return reject(model.RejectInvalid, "the command has an invalid entry for passed due times"), false
+		return reject(model.RejectInvalid, "the command has an invalid entry for passed due times")
 	}
 	if a.GetPassed() != nil && s.Record != nil && !s.Record.Covers(passedEntry(s, a).Period.Key) {
-		return scheduleChanged(), false // the leader has computed the command below feature level 4
+		return scheduleChanged() // the leader has computed the command below feature level 4
 	}
 	next := a.GetNextDueWall()
 	if next <= 0 || next > maxWall || !coversMark(markAfter(s, a), next, s.RestoredWall) {
-		return reject(model.RejectInvalid, "the command has an invalid due time"), false
+		return reject(model.RejectInvalid, "the command has an invalid due time")
 	}
-	return Result{}, true
+	return nil
 }
 
 // markAfter returns the LastDueWall that a schedule has after an Advance.

@@ -51,41 +51,41 @@ func (n newTimes) compare(s *model.Schedule) (covers, same bool) {
 
 // checkTimes refuses times with which the predecessors of a step would differ, or a backfill would lose its place. old
 // is nil for a new schedule.
-func (t *tx) checkTimes(key model.JobKey, old *model.NamedJob, after []string, n newTimes) (Result, bool) {
+func (t *tx) checkTimes(key model.JobKey, old *model.NamedJob, after []string, n newTimes) error {
 	if t.meta.featureLevel < FeatureLevel4 {
-		return Result{}, true
+		return nil
 	}
 	owner, changed := &model.NamedJob{Key: key}, map[string]bool{key.Name: true}
-	checkJoin := func(step string, predecessors []string) (Result, bool) {
+	checkJoin := func(step string, predecessors []string) error {
 		for _, before := range t.steps(owner, predecessors) {
 			if _, same := n.compare(before.Schedule); !same && !changed[before.Key.Name] {
 				return reject(model.RejectInvalid, "the predecessors of %s must be due on the same dates or at the "+
 					"same times, but %s has %q (%s), and another would have %q (%s): change one of them, "+
 					"or first submit %[1]s with fewer --after", step, before.Key.Name,
-					before.Schedule.Cron, before.Schedule.TimeZone, n.cron, n.zone), false
+					before.Schedule.Cron, before.Schedule.TimeZone, n.cron, n.zone)
 			}
 		}
-		return Result{}, true
+		return nil
 	}
-	if res, ok := checkJoin(key.Name, after); !ok || old == nil {
-		return res, ok
+	if err := checkJoin(key.Name, after); err != nil || old == nil {
+		return err
 	}
 	if _, same := n.compare(old.Schedule); same {
-		return Result{}, true
+		return nil
 	}
 	for _, step := range append([]*model.NamedJob{old}, t.laterSteps(old)...) {
 		if step.Schedule.Backfill.Active() {
 			return reject(model.RejectJobActive, "%s cannot get other due times while %s has a backfill: wait for "+
-				"that, or stop it with `hearth schedule stop-backfill`", key.Name, step.Key.Name), false
+				"that, or stop it with `hearth schedule stop-backfill`", key.Name, step.Key.Name)
 		}
 		changed[step.Key.Name] = true
 	}
 	for _, step := range t.laterSteps(old) {
-		if res, ok := checkJoin(step.Key.Name, step.Schedule.Predecessors()); !ok {
-			return res, false
+		if err := checkJoin(step.Key.Name, step.Schedule.Predecessors()); err != nil {
+			return err
 		}
 	}
-	return Result{}, true
+	return nil
 }
 
 // setTimes gives a writable schedule its times, and passes them on to the later steps that name it first.

@@ -21,9 +21,9 @@ func (t *tx) hasWebhook(name string) bool {
 }
 
 // admitNotify checks that the webhook of a valid spec exists, if the spec names one.
-func (t *tx) admitNotify(name string) (Result, bool) {
+func (t *tx) admitNotify(name string) error {
 	if name == "" || t.hasWebhook(name) {
-		return Result{}, true
+		return nil
 	}
 	var names []string
 	for _, s := range t.secrets.collect(webhookKey("")) {
@@ -34,12 +34,12 @@ func (t *tx) admitNotify(name string) (Result, bool) {
 		listed := model.JoinFirst(names, maxNamesInRejection)
 		fix = "choose from `hearth webhook list` (" + listed + "), or " + fix
 	}
-	return reject(model.RejectInvalid, "notify: there is no webhook %s; %s", name, fix), false
+	return reject(model.RejectInvalid, "notify: there is no webhook %s; %s", name, fix)
 }
 
 // deleteWebhook refuses while a job would lose its notifications. It discards the events that are still pending,
 // or a webhook whose receiver is gone could never be deleted.
-func (t *tx) deleteWebhook(c *replogv1.Command, name string) Result {
+func (t *tx) deleteWebhook(c *replogv1.Command, name string) error {
 	if !t.hasWebhook(name) {
 		return reject(model.RejectUnknownSecret, "there is no webhook %.64q; see `hearth webhook list`", name)
 	}
@@ -64,7 +64,7 @@ func (t *tx) deleteWebhook(c *replogv1.Command, name string) Result {
 		name += fmt.Sprintf(" (undelivered events: %d)", discarded)
 	}
 	t.auditLine(c, "delete webhook", name)
-	return Result{}
+	return nil
 }
 
 // webhookUsers describes the schedules and the active jobs that notify a webhook.

@@ -15,12 +15,11 @@ import (
 func (t *tx) preempt(p *replogv1.Preempt) Result {
 	res := Result{Placements: make([]PlacementResult, 0, len(p.GetClaims()))}
 	for _, c := range p.GetClaims() {
-		var out PlacementResult
-		if r, why := t.claim(c); r != model.RejectNone {
-			text := model.TrimReason(fmt.Sprintf("claim of %s: %s", c.GetClaimant(), why))
-			out = PlacementResult{Rejection: r, Text: text}
+		err := t.claim(c)
+		if err != nil {
+			err = withSubject(err, "claim of %s", c.GetClaimant())
 		}
-		res.Placements = append(res.Placements, out)
+		res.Placements = append(res.Placements, placementResult(0, err))
 	}
 	return res
 }
@@ -33,9 +32,9 @@ type victim struct {
 	handover bool
 }
 
-func (t *tx) claim(stored *replogv1.Claim) (model.Rejection, string) {
+func (t *tx) claim(stored *replogv1.Claim) error {
 	if !t.meta.settings.Preempts() {
-		return model.RejectBlocked, "preemption is disabled"
+		return reject(model.RejectBlocked, "preemption is disabled")
 	}
 	c := codec.ClaimFromProto(stored)
 	switch c.Kind {
@@ -44,10 +43,10 @@ func (t *tx) claim(stored *replogv1.Claim) (model.Rejection, string) {
 	case model.ClaimPause, model.ClaimResume:
 		// This reads the flag and not the kind, because a resumption that also has the flag needs a claimant too.
 		if _, ok := t.findJob(c.Claimant); stored.GetPause() && !ok {
-			return model.RejectUnknownJob, "not found"
+			return reject(model.RejectUnknownJob, "not found")
 		}
 		t.pause(c)
-		return model.RejectNone, ""
+		return nil
 	case model.ClaimResize:
 		return t.resize(c)
 	case model.ClaimOrdinary, model.ClaimOverbook:
@@ -56,26 +55,26 @@ func (t *tx) claim(stored *replogv1.Claim) (model.Rejection, string) {
 }
 
 // holdCapacity gives the claimant its holds, and stops the victims.
-func (t *tx) holdCapacity(c model.Claim) (model.Rejection, string) {
+func (t *tx) holdCapacity(c model.Claim) error {
 	switch {
 	case len(c.Holds) == 0:
-		return model.RejectInvalid, "it has no holds"
+		return reject(model.RejectInvalid, "it has no holds")
 	case c.Kind == model.ClaimOverbook && len(c.Holds)+len(c.Victims) > 1:
-		return model.RejectInvalid, "it overbooks a worker, so it must have one hold and no victims"
+		return reject(model.RejectInvalid, "it overbooks a worker, so it must have one hold and no victims")
 	}
 	j, ok := t.findJob(c.Claimant)
 	if !ok {
-		return model.RejectUnknownJob, "not found"
+		return reject(model.RejectUnknownJob, "not found")
 	}
-	if r, why := t.checkHolds(j, c.Holds); r != model.RejectNone {
-		return r, why
+	if err := t.checkHolds(j, c.Holds); err != nil {
+		return err
 	}
-	victims, r, why := t.findVictims(c.Victims)
-	if r != model.RejectNone {
-		return r, why
+	victims, err := t.findVictims(c.Victims)
+	if err != nil {
+		return err
 	}
 	if why := t.checkCapacity(j, c, victims); why != "" {
-		return model.RejectDoesNotFit, why
+		return reject(model.RejectDoesNotFit, "%s", why)
 	}
 	stopped, tenant := slices.Concat(victims...), j.Tenant()
 	t.addHolds(j, c.Holds...)
@@ -87,15 +86,15 @@ func (t *tx) holdCapacity(c model.Claim) (model.Rejection, string) {
 			t.addHolds(t.jobOf(v.Executor), smaller)
 		}
 	}
-	return model.RejectNone, ""
+	return nil
 }
 
 // reserve starts or ends a reservation. The FSM only stores it; package fairshare gives it a meaning.
-func (t *tx) reserve(c model.Claim) (model.Rejection, string) {
+func (t *tx) reserve(c model.Claim) error {
 	j, ok := t.findJob(c.Claimant)
 	placedDriver := ok && j.IsDriver() && !j.Queued()
 	if !ok || j.State.Terminal() || j.Replacing || placedDriver {
-		return model.RejectUnknownJob, "not found, or not waiting for capacity"
+		return reject(model.RejectUnknownJob, "not found, or not waiting for capacity")
 	}
 	j = t.editJob(j)
 	if c.Kind == model.ClaimRelease {
@@ -103,60 +102,61 @@ func (t *tx) reserve(c model.Claim) (model.Rejection, string) {
 	} else if j.ReservedTick == 0 {
 		j.ReservedTick = t.tick
 	}
-	return model.RejectNone, ""
+	return nil
 }
 
 // checkHolds checks that the claimant wants the holds, and that their workers could run it.
-func (t *tx) checkHolds(a *model.Job, holds []model.Hold) (model.Rejection, string) {
+func (t *tx) checkHolds(a *model.Job, holds []model.Hold) error {
 	s, profile, cores := t.meta.settings, holds[0].Profile, 0
 	size, known := a.Profiles[profile]
 	if !known {
-		return model.RejectUnknownJob, fmt.Sprintf("it has no profile %d", profile)
+		return reject(model.RejectUnknownJob, "it has no profile %d", profile)
 	}
 	for _, h := range holds {
 		cores += h.Cores
 		switch w, ok := t.findWorker(h.Worker); {
 		case h.Profile != profile || !coresMatch(h.Cores, size):
-			return model.RejectInvalid, fmt.Sprintf("a hold of %d cores does not match profile %d", h.Cores, profile)
+			return reject(model.RejectInvalid, "a hold of %d cores does not match profile %d", h.Cores, profile)
 		case !ok || !holdable(w, h, a.Spec.Require):
-			return model.RejectWorkerNotAlive,
-				fmt.Sprintf("worker %s is not schedulable, has restarted or lacks labels", h.Worker)
+			return reject(model.RejectWorkerNotAlive,
+				"worker %s is not schedulable, has restarted or lacks labels", h.Worker)
 		}
 	}
 	onExcludedWorker := func(h model.Hold) bool { return excluded(a, h.Worker, t.tick) }
 	switch {
 	case a.Quarantined || a.Blocked(t.tick) || slices.ContainsFunc(holds, onExcludedWorker):
-		return model.RejectBlocked, "it is quarantined, backs off, is excluded from the worker, or " + textReplacing
+		return reject(model.RejectBlocked,
+			"it is quarantined, backs off, is excluded from the worker, or %s", textReplacing)
 	case len(holds) > model.Unmet(a, profile) || cores > model.UnheldCores(a, *s):
-		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more processes with %d cores",
+		return reject(model.RejectOverTarget, "it may not claim %d more processes with %d cores",
 			len(holds), cores)
 	case profile == model.ProfileDefault && model.HoldCount(a, profile)+len(holds) < model.GangNeeds(a):
-		return model.RejectGang, fmt.Sprintf("its gang needs %d holds", model.GangNeeds(a))
+		return reject(model.RejectGang, "its gang needs %d holds", model.GangNeeds(a))
 	}
-	return t.overDriverLimits(a)
+	return t.checkDriverLimits(a)
 }
 
 // findVictims looks up the victims of a claim, and checks that none is exempt. It returns them in units that
 // can only be stopped together: a whole gang, or one process.
-func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejection, why string) {
+func (t *tx) findVictims(list []model.Victim) (units [][]victim, err error) {
 	var gangs []*model.Job
 	members, seen := make(map[model.JobID][]victim), make(map[model.ExecutorRef]bool)
 	for _, v := range list {
 		e, ok := t.findProcess(v.Ref)
 		if !ok || seen[v.Ref] {
-			return nil, model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited or is listed twice", v.Ref)
+			return nil, reject(model.RejectUnknownExecutor, "victim %s has exited or is listed twice", v.Ref)
 		}
 		seen[v.Ref] = true
 		a := t.jobOf(e)
 		if !e.Claimable() || t.meta.settings.Queue(a.Tenant().Queue).Protected {
-			return nil, model.RejectDoesNotFit,
-				fmt.Sprintf("victim %s is already leaving, or exempt from preemption", v.Ref)
+			return nil, reject(model.RejectDoesNotFit,
+				"victim %s is already leaving, or exempt from preemption", v.Ref)
 		}
 		n := v.ReturnedCores
 		canShrink := coresMatch(n, a.Profiles[e.Profile]) && e.State.Live()
 		cannotReturn := n > 0 && !canShrink
 		if n < 0 || n >= e.Cores || cannotReturn {
-			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)
+			return nil, reject(model.RejectInvalid, "victim %s cannot shrink to %d cores", v.Ref, n)
 		}
 		found := victim{e, a.Tenant(), v.ReturnedCores, v.Handover}
 		inGang := a.Spec.MinExecutors > 1 && e.Profile == model.ProfileDefault && e.State.Live()
@@ -176,10 +176,10 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 		case len(taken) == a.Live[model.ProfileDefault]:
 			units = append(units, taken)
 		default:
-			return nil, model.RejectDoesNotFit, fmt.Sprintf("it takes only a part of the gang of %s", a.ID)
+			return nil, reject(model.RejectDoesNotFit, "it takes only a part of the gang of %s", a.ID)
 		}
 	}
-	return units, model.RejectNone, ""
+	return units, nil
 }
 
 // checkCapacity returns "" if the holds fit on their workers and within the claimant's limits, and would

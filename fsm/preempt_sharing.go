@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
@@ -65,20 +64,20 @@ func (t *tx) recordActivities(a *model.Job, activities []*replogv1.Activity) {
 }
 
 // resize stops some of the claimant's executors on one worker, and holds a part of their capacity for replacements.
-func (t *tx) resize(c model.Claim) (model.Rejection, string) {
-	units, r, why := t.findVictims(c.Victims)
-	if r != model.RejectNone {
-		return r, why
+func (t *tx) resize(c model.Claim) error {
+	units, err := t.findVictims(c.Victims)
+	if err != nil {
+		return err
 	}
 	victims := slices.Concat(units...)
 	if len(victims) == 0 {
-		return model.RejectInvalid, "it resizes no executor"
+		return reject(model.RejectInvalid, "it resizes no executor")
 	}
 	first, j := victims[0], t.jobOf(victims[0].Executor)
 	var freed model.Amount
 	for _, v := range victims {
 		if v.Job != c.Claimant || v.Worker != first.Worker || !v.State.Live() || j.IsDriver() {
-			return model.RejectInvalid, fmt.Sprintf("%s is not a live executor of the claimant on one worker", v.Ref())
+			return reject(model.RejectInvalid, "%s is not a live executor of the claimant on one worker", v.Ref())
 		}
 		freed = freed.Plus(1, v.Amount())
 	}
@@ -86,12 +85,12 @@ func (t *tx) resize(c model.Claim) (model.Rejection, string) {
 	for _, h := range c.Holds {
 		replaces := h.Worker == first.Worker && h.Profile == first.Profile && h.ReservedTick == 0
 		if !replaces || !coresMatch(h.Cores, j.Profiles[h.Profile]) || !holdable(w, h, j.Spec.Require) {
-			return model.RejectInvalid, fmt.Sprintf("a hold of %d cores cannot replace %s", h.Cores, first.Ref())
+			return reject(model.RejectInvalid, "a hold of %d cores cannot replace %s", h.Cores, first.Ref())
 		}
 		freed = freed.Plus(-1, heldAmount(j, h))
 	}
 	if freed.Overdrawn() {
-		return model.RejectDoesNotFit, "the replacements need more than the executors that they replace"
+		return reject(model.RejectDoesNotFit, "the replacements need more than the executors that they replace")
 	}
 	reason := "replaced by a larger executor"
 	if freed.Cores > 0 {
@@ -102,5 +101,5 @@ func (t *tx) resize(c model.Claim) (model.Rejection, string) {
 	}
 	t.addHolds(t.jobOf(first.Executor), c.Holds...)
 	t.trimHolds(t.jobOf(first.Executor)) // the job may want fewer cores by now
-	return model.RejectNone, ""
+	return nil
 }

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -25,7 +24,7 @@ func (t *tx) placeExecutors(p *replogv1.PlaceExecutors) Result {
 		if list[0].GetGang() != 0 {
 			res.Placements = append(res.Placements, t.placeGang(list[:n])...)
 		} else {
-			res.Placements = append(res.Placements, t.place(codec.PlacementFromProto(list[0]), 1))
+			res.Placements = append(res.Placements, placementResult(t.place(codec.PlacementFromProto(list[0]), 1)))
 		}
 		list = list[n:]
 	}
@@ -34,28 +33,24 @@ func (t *tx) placeExecutors(p *replogv1.PlaceExecutors) Result {
 
 // place places one executor or driver attempt. together is the number of gang members still to be placed, including
 // this one.
-func (t *tx) place(p model.Placement, together int) PlacementResult {
-	rejectPlacement := func(r model.Rejection, format string, args ...any) PlacementResult {
-		return PlacementResult{Rejection: r, Text: model.TrimReason(fmt.Sprintf(format, args...))}
-	}
+func (t *tx) place(p model.Placement, together int) (model.ExecutorID, error) {
 	j, ok := t.findJob(p.Job)
 	if !ok {
-		return rejectPlacement(model.RejectUnknownJob, "%s %q not found", p.Job.Noun(), p.Job)
+		return 0, unknownJob(p.Job)
 	}
 	w, ok := t.findWorker(p.Worker)
 	if !ok {
-		return rejectPlacement(model.RejectUnknownWorker, "worker %q is not registered", p.Worker)
+		return 0, reject(model.RejectUnknownWorker, "worker %q is not registered", p.Worker)
 	}
-	if r, why := t.checkDemand(j, p, together); r != model.RejectNone {
-		return rejectPlacement(r, "%s %s: %s", j.ID.Noun(), j.ID, why)
+	if err := t.checkDemand(j, p, together); err != nil {
+		return 0, withSubject(err, "%s %s", j.ID.Noun(), j.ID)
 	}
 	if !model.HasLabels(w, j.Spec.Require) {
-		return rejectPlacement(model.RejectDoesNotFit,
-			"worker %s lacks labels required by %s %s", w.ID, j.ID.Noun(), j.ID)
+		return 0, reject(model.RejectDoesNotFit, "worker %s lacks labels required by %s %s", w.ID, j.ID.Noun(), j.ID)
 	}
 	hold := holdFor(j.Holds, p)
-	if r, why := checkWorker(w, t.usedFor(w, hold >= 0), j.Profiles[p.Profile], p); r != model.RejectNone {
-		return rejectPlacement(r, "worker %s: %s", w.ID, why)
+	if err := checkWorker(w, t.usedFor(w, hold >= 0), j.Profiles[p.Profile], p); err != nil {
+		return 0, withSubject(err, "worker %s", w.ID)
 	}
 	j = t.editJob(j)
 	reservedTick, shielded := j.ReservedTick, false
@@ -99,50 +94,50 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	if j.Batch != nil && together == 1 {
 		t.steer(j)
 	}
-	return PlacementResult{Executor: e.ID}
+	return e.ID, nil
 }
 
 // checkDemand validates a placement against the job's state and limits.
-func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) (model.Rejection, string) {
+func (t *tx) checkDemand(a *model.Job, p model.Placement, together int) error {
 	prof, known := a.Profiles[p.Profile]
 	held := holdFor(a.Holds, p) >= 0 // the exclusions and limits were checked for the hold
 	switch {
 	case a.State.Terminal():
-		return model.RejectJobEnded, fmt.Sprintf("state is %s", a.State)
+		return reject(model.RejectJobEnded, "state is %s", a.State)
 	case !known:
-		return model.RejectInvalid, fmt.Sprintf("unknown profile %d", p.Profile)
+		return reject(model.RejectInvalid, "unknown profile %d", p.Profile)
 	case !coresMatch(p.Cores, prof) || p.MemoryMiB != t.executorMemoryMiB(prof, p.Cores):
-		return model.RejectInvalid, fmt.Sprintf("%d cores and %d MiB do not match profile %d",
+		return reject(model.RejectInvalid, "%d cores and %d MiB do not match profile %d",
 			p.Cores, p.MemoryMiB, p.Profile)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:
-		return model.RejectInvalid, fmt.Sprintf("the secret has %d bytes, want 1 to %d", len(p.Secret), maxTokenBytes)
+		return reject(model.RejectInvalid, "the secret has %d bytes, want 1 to %d", len(p.Secret), maxTokenBytes)
 	case a.Replacing:
-		return model.RejectBlocked, textReplacing
+		return reject(model.RejectBlocked, textReplacing)
 	case t.tick < a.BackoffUntil:
-		return model.RejectBlocked, fmt.Sprintf("backing off for %d ms", a.BackoffUntil-t.tick)
+		return reject(model.RejectBlocked, "backing off for %d ms", a.BackoffUntil-t.tick)
 	case !held && excluded(a, p.Worker, t.tick):
-		return model.RejectBlocked, fmt.Sprintf("excluded from worker %s after failures", p.Worker)
+		return reject(model.RejectBlocked, "excluded from worker %s after failures", p.Worker)
 	case a.Live[p.Profile] >= model.Wanted(a, p.Profile), !held && model.Unmet(a, p.Profile) <= 0:
-		return model.RejectOverTarget, fmt.Sprintf("has %d processes of profile %d; the target is %d",
+		return reject(model.RejectOverTarget, "has %d processes of profile %d; the target is %d",
 			a.Live[p.Profile], p.Profile, model.Wanted(a, p.Profile))
 	case a.NextExecutor >= maxExecutorID:
-		return model.RejectOverTarget, "executor IDs exhausted"
+		return reject(model.RejectOverTarget, "executor IDs exhausted")
 	}
 	if s := *t.meta.settings; !held && model.UnheldCores(a, s) < p.Cores {
-		return model.RejectOverCores, fmt.Sprintf("holds %d cores; %d more would exceed its limit of %d",
+		return reject(model.RejectOverCores, "holds %d cores; %d more would exceed its limit of %d",
 			a.CoresGranted, p.Cores, model.CoresLimit(a, s))
 	}
-	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && r != model.RejectNone {
-		return r, why
+	if err := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && err != nil {
+		return err
 	}
 	if need := model.GangNeeds(a); p.Profile == model.ProfileDefault && need > together {
-		return model.RejectGang, fmt.Sprintf("needs %d more executors for its gang of %d; the placement has %d",
+		return reject(model.RejectGang, "needs %d more executors for its gang of %d; the placement has %d",
 			need, a.Spec.MinExecutors, together)
 	}
 	if held {
-		return model.RejectNone, ""
+		return nil
 	}
-	return t.overDriverLimits(a)
+	return t.checkDriverLimits(a)
 }
 
 // coresMatch reports whether a process of a profile may have this many cores.
@@ -154,39 +149,39 @@ func coresMatch(cores int, prof model.Profile) bool {
 const maxExecutorID = 1<<31 - 1
 
 // checkWorker validates a placement against the worker's state and free capacity.
-func checkWorker(w *model.Worker, used model.Usage, prof model.Profile, p model.Placement) (model.Rejection, string) {
+func checkWorker(w *model.Worker, used model.Usage, prof model.Profile, p model.Placement) error {
 	switch {
 	case w.State != model.WorkerAlive:
-		return model.RejectWorkerNotAlive, fmt.Sprintf("state is %s", w.State)
+		return reject(model.RejectWorkerNotAlive, "state is %s", w.State)
 	case w.Incarnation != p.Incarnation:
-		return model.RejectIncarnation, fmt.Sprintf("incarnation is %d, not %d", w.Incarnation, p.Incarnation)
+		return reject(model.RejectIncarnation, "incarnation is %d, not %d", w.Incarnation, p.Incarnation)
 	case w.Offer.Fault != "", w.SetAside():
-		return model.RejectDoesNotFit, w.Health()
+		return reject(model.RejectDoesNotFit, "%s", w.Health())
 	case w.Overcommitted:
-		return model.RejectDoesNotFit, "overcommitted after its offer was reduced"
+		return reject(model.RejectDoesNotFit, "overcommitted after its offer was reduced")
 	}
 	if !model.Fits(model.FreeOf(w.Offer, used), p.Cores, p.MemoryMiB, prof.Resources) {
-		return model.RejectDoesNotFit, fmt.Sprintf("%d cores and %d MiB are allocated, of %d cores and %d MiB",
+		return reject(model.RejectDoesNotFit, "%d cores and %d MiB are allocated, of %d cores and %d MiB",
 			used.Cores, used.MemoryMiB, w.Offer.Cores, w.Offer.MemoryMiB)
 	}
 	if len(p.Resources) != len(prof.Resources) {
-		return model.RejectInvalid, fmt.Sprintf("placement has %d resources, the profile needs %d",
+		return reject(model.RejectInvalid, "placement has %d resources, the profile needs %d",
 			len(p.Resources), len(prof.Resources))
 	}
 	if len(prof.Resources) == 0 { // common case: avoid allocating
-		return model.RejectNone, ""
+		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(prof.Resources)) {
 		addrs := p.Resources[name]
 		if len(addrs) != prof.Resources[name] {
-			return model.RejectInvalid, fmt.Sprintf("placement has %d addresses of %s, the profile needs %d",
+			return reject(model.RejectInvalid, "placement has %d addresses of %s, the profile needs %d",
 				len(addrs), name, prof.Resources[name])
 		}
 		if bad, ok := firstTaken(w.Offer.Resources[name], used.Resources[name], addrs); ok {
-			return model.RejectDoesNotFit, fmt.Sprintf("%s %q is not offered or not free", name, bad)
+			return reject(model.RejectDoesNotFit, "%s %q is not offered or not free", name, bad)
 		}
 	}
-	return model.RejectNone, ""
+	return nil
 }
 
 // firstTaken returns the first address in want that is not offered, in use or duplicated.
@@ -213,26 +208,22 @@ func (t *tx) placeGang(list []*replogv1.Placement) []PlacementResult {
 	for _, p := range list {
 		gang = append(gang, codec.PlacementFromProto(p))
 	}
-	if r, why := t.checkGang(gang); r != model.RejectNone {
-		result := PlacementResult{Rejection: r, Text: model.TrimReason("gang not placed: " + why)}
-		out := make([]PlacementResult, len(gang))
-		for i := range out {
-			out[i] = result
-		}
-		return out
+	if err := t.checkGang(gang); err != nil {
+		result := placementResult(0, withSubject(err, "gang not placed"))
+		return slices.Repeat([]PlacementResult{result}, len(gang))
 	}
 	out := make([]PlacementResult, 0, len(gang))
 	for i, p := range gang {
-		out = append(out, t.place(p, len(gang)-i))
+		out = append(out, placementResult(t.place(p, len(gang)-i)))
 	}
 	return out
 }
 
 // checkGang is a dry run: it checks each placement as if the previous ones had been applied.
-func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
+func (t *tx) checkGang(gang []model.Placement) error {
 	a, ok := t.findApp(gang[0].Job)
 	if !ok {
-		return model.RejectUnknownJob, fmt.Sprintf("application %q not found", gang[0].Job)
+		return reject(model.RejectUnknownJob, "application %q not found", gang[0].Job)
 	}
 	plan := a.Clone() // accumulates the simulated placements
 	var sum model.Amount
@@ -243,28 +234,28 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		hold := holdFor(plan.Holds, p)
 		switch {
 		case held != (hold >= 0):
-			return model.RejectInvalid, "only some of the placements have a hold"
+			return reject(model.RejectInvalid, "only some of the placements have a hold")
 		case p.Job != a.ID:
-			return model.RejectInvalid, fmt.Sprintf("placements are for different applications, %s and %s", a.ID, p.Job)
+			return reject(model.RejectInvalid, "placements are for different applications, %s and %s", a.ID, p.Job)
 		case !known:
-			return model.RejectUnknownWorker, fmt.Sprintf("worker %q is not registered", p.Worker)
+			return reject(model.RejectUnknownWorker, "worker %q is not registered", p.Worker)
 		case !model.HasLabels(w, a.Spec.Require):
-			return model.RejectDoesNotFit, fmt.Sprintf("worker %s lacks required labels", w.ID)
+			return reject(model.RejectDoesNotFit, "worker %s lacks required labels", w.ID)
 		}
-		if r, why := t.checkDemand(plan, p, len(gang)-i); r != model.RejectNone {
-			return r, why
+		if err := t.checkDemand(plan, p, len(gang)-i); err != nil {
+			return err
 		}
 		sum = sum.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))
-		if r, why := t.checkLimits(a.Tenant(), sum); !held && r != model.RejectNone {
-			return r, why
+		if err := t.checkLimits(a.Tenant(), sum); !held && err != nil {
+			return err
 		}
 		u := used[w.ID]
 		if u == nil {
 			own := t.usedFor(w, held).Clone()
 			u, used[w.ID] = &own, &own
 		}
-		if r, why := checkWorker(w, *u, plan.Profiles[p.Profile], p); r != model.RejectNone {
-			return r, fmt.Sprintf("worker %s: %s", w.ID, why)
+		if err := checkWorker(w, *u, plan.Profiles[p.Profile], p); err != nil {
+			return withSubject(err, "worker %s", w.ID)
 		}
 		charge(u, &model.Executor{Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources})
 		if held {
@@ -278,5 +269,5 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 			t.takeIndex(plan, w.ID)
 		}
 	}
-	return model.RejectNone, ""
+	return nil
 }

@@ -102,8 +102,8 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	if err := keepUnlinked(&settings, v, backup); err != nil {
 		return nil, err
 	}
-	if res, ok := t.checkSettings(&settings); !ok {
-		return nil, fmt.Errorf("%w: cannot add this cluster's groups to the backup: %w", model.ErrRejected, res.Err())
+	if err := t.checkSettings(&settings); err != nil {
+		return nil, fmt.Errorf("%w: cannot add this cluster's groups to the backup: %w", model.ErrRejected, err)
 	}
 	t.meta.settings = &settings
 	if err := t.keepUIDsOf(v); err != nil {

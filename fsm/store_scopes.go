@@ -81,18 +81,18 @@ func (t *tx) recountAllocated() {
 }
 
 // checkLimits checks an additional amount against the limits of the tenant's queue and user.
-func (t *tx) checkLimits(tenant model.Tenant, more model.Amount) (model.Rejection, string) {
+func (t *tx) checkLimits(tenant model.Tenant, more model.Amount) error {
 	s := t.meta.settings
 	if !countsAllocated(s) {
-		return model.RejectNone, ""
+		return nil
 	}
 	if why := t.exceeds(model.QueueScope(tenant.Queue), s.Queue(tenant.Queue).Limit(), more); why != "" {
-		return model.RejectOverCores, fmt.Sprintf("queue %s %s", tenant.Queue, why)
+		return reject(model.RejectOverCores, "queue %s %s", tenant.Queue, why)
 	}
 	if why := t.exceeds(model.UserScope(tenant.User), s.UserLimit(tenant.User), more); why != "" {
-		return model.RejectOverCores, fmt.Sprintf("user %q %s", tenant.User, why)
+		return reject(model.RejectOverCores, "user %q %s", tenant.User, why)
 	}
-	return model.RejectNone, ""
+	return nil
 }
 
 // exceeds says how more would exceed the limit of a scope, or returns "".

@@ -181,15 +181,15 @@ func (t *tx) selectRules(entry *replogv1.Batch) {
 
 // executeEarly runs a command without the rules of access that were added later. Nobody claims a UID yet, so
 // checkUID refuses nothing.
-func (t *tx) executeEarly(c *replogv1.Command) Result {
+func (t *tx) executeEarly(c *replogv1.Command) (Result, error) {
 	switch k := c.GetKind().(type) {
 	case *replogv1.Command_SignIn:
 		return t.signInEarly(c, k.SignIn)
 	case *replogv1.Command_CreateToken:
-		return t.createTokenEarly(c, k.CreateToken)
+		return Result{}, t.createTokenEarly(c, k.CreateToken)
 	}
 	before := t.meta.settings
-	res := t.dispatch(c)
+	res, err := t.dispatch(c)
 	if t.meta.settings != before {
 		settings := *t.meta.settings
 		settings.Identities = slices.Clone(settings.Identities)
@@ -199,10 +199,10 @@ func (t *tx) executeEarly(c *replogv1.Command) Result {
 		}
 		t.meta.settings = &settings
 	}
-	return res
+	return res, err
 }
 
-func (t *tx) createTokenEarly(c *replogv1.Command, p *replogv1.CreateToken) Result {
+func (t *tx) createTokenEarly(c *replogv1.Command, p *replogv1.CreateToken) error {
 	tok, err := t.newToken(c, p)
 	if err != nil {
 		return reject(model.RejectInvalid, "%v", err)
@@ -219,11 +219,11 @@ func (t *tx) createTokenEarly(c *replogv1.Command, p *replogv1.CreateToken) Resu
 	t.tokens.insert([]byte(tok.ID), tok)
 	t.changed(Change{Kind: ChangeToken, Token: tok.ID})
 	t.auditLine(c, fmt.Sprintf("create %s token for %s", tok.Role, tok.Name), string(tok.ID))
-	return Result{}
+	return nil
 }
 
 // signInEarly always issues a token, takes none away, and refuses only a name that was used in exactly that spelling.
-func (t *tx) signInEarly(c *replogv1.Command, p *replogv1.SignIn) Result {
+func (t *tx) signInEarly(c *replogv1.Command, p *replogv1.SignIn) (Result, error) {
 	settings := *t.meta.settings
 	identity, known := settings.IdentityOf(p.GetIssuer(), p.GetSubject())
 	if !known {
@@ -232,26 +232,26 @@ func (t *tx) signInEarly(c *replogv1.Command, p *replogv1.SignIn) Result {
 			return strings.EqualFold(tok.Name, identity.User)
 		})
 		if model.ValidProvidedName(identity.User) != nil || hasToken || t.nameWasUsed(identity.User) {
-			return reject(model.RejectNameTaken, "the name %.64q is not available", identity.User)
+			return Result{}, reject(model.RejectNameTaken, "the name %.64q is not available", identity.User)
 		}
 		settings = settings.WithIdentities(identity)
 	}
 	if len(p.GetHash()) == 0 {
-		return reject(model.RejectInvalid, "the sign-in has no token")
+		return Result{}, reject(model.RejectInvalid, "the sign-in has no token")
 	}
-	tok, res, _ := t.signOnToken(c, identity.User, p)
-	if tok == nil {
-		return res
+	tok, repeated, err := t.signOnToken(c, identity.User, p)
+	if err != nil || repeated {
+		return Result{Repeated: repeated}, err
 	}
 	groupChanges, err := followGroups(&settings, identity.User, p)
 	if err != nil {
-		return reject(model.RejectInvalid, "%v", err)
+		return Result{}, reject(model.RejectInvalid, "%v", err)
 	}
-	if res, ok := t.checkSettings(&settings); !ok {
-		return res
+	if err := t.checkSettings(&settings); err != nil {
+		return Result{}, err
 	}
-	if res, ok := t.makeRoomForSignIn(identity.User); !ok {
-		return res
+	if err := t.makeRoomForSignIn(identity.User); err != nil {
+		return Result{}, err
 	}
 	t.tokens.insert([]byte(tok.ID), tok)
 	t.changed(Change{Kind: ChangeToken, Token: tok.ID})
@@ -264,7 +264,7 @@ func (t *tx) signInEarly(c *replogv1.Command, p *replogv1.SignIn) Result {
 	for _, change := range groupChanges {
 		t.auditLine(person, "set setting", change)
 	}
-	return Result{}
+	return Result{}, nil
 }
 
 // settingsToMeasure returns the settings whose size must be within the limit. Early identities could not grow.

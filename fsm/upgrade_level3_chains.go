@@ -112,21 +112,21 @@ func (t *tx) nextWaitingLevel3(j *model.NamedJob) (WaitingRun, bool) {
 }
 
 // runWaitingLevel3 applies the leader's start of a WaitingRun. The time gets a run or a reason.
-func (t *tx) runWaitingLevel3(old *model.NamedJob, p *replogv1.RunSchedule) Result {
+func (t *tx) runWaitingLevel3(old *model.NamedJob, p *replogv1.RunSchedule) (Result, error) {
 	want := p.GetWaiting()
 	next, ok := t.nextWaitingLevel3(old)
 	if !ok || next.Wall != want.GetWall() || next.Backfill != want.GetBackfill() {
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	}
 	if next.Backfill && old.Schedule.Backfill.Index != want.GetBackfillIndex() {
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	}
 	if next.Wall == 0 {
 		t.editNamedJob(old.Key).Schedule.Backfill.State = model.RunState(model.JobFinished)
-		return Result{}
+		return Result{}, nil
 	}
 	if len(t.unfinishedJobs(old.Key)) > 0 {
-		return scheduleChanged()
+		return Result{}, scheduleChanged()
 	}
 	j, only := t.editNamedJob(old.Key), false
 	if b := j.Schedule.Backfill; next.Backfill {
@@ -137,17 +137,18 @@ func (t *tx) runWaitingLevel3(old *model.NamedJob, p *replogv1.RunSchedule) Resu
 	// A queued run needs no such check, because stopChainLevel3 has withdrawn it.
 	if run, spoiled := t.spoiledInput(j, next.Wall); spoiled && next.Backfill && !only {
 		t.stopBackfill(j, run.State, j.Schedule.After, run.ID)
-		return Result{}
+		return Result{}, nil
 	}
-	res := t.startRun(j.Key, p)
-	if res.Rejection != model.RejectNone {
-		entry := model.Run{State: model.RunSkipped, Cause: res.Rejection, Reason: res.Text, Only: only}
+	res, err := t.startRun(j.Key, p)
+	if err != nil {
+		cause, reason := rejectionOf(err)
+		entry := model.Run{State: model.RunSkipped, Cause: cause, Reason: reason, Only: only}
 		t.recordNotStarted(j, next.QueuedRun, entry)
-		return Result{}
+		return Result{}, nil
 	}
 	t.markRun(j.Key, res.Job, model.Period{}, next.Backfill || !fallsBehind(j, want.GetIntervalMs()), only)
 	t.editEntry(j.Key, res.Job, func(entry *model.Run) { setDue(entry, next.QueuedRun) })
-	return res
+	return res, nil
 }
 
 func (t *tx) stopBackfillsLevel3(j *model.NamedJob, run model.Run) {

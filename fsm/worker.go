@@ -10,16 +10,16 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Result {
+func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) error {
 	offer := codec.OfferFromProto(p.GetOffer())
-	if res := checkRegistration(p, offer); res.Rejection != model.RejectNone {
-		return res
+	if err := checkRegistration(p, offer); err != nil {
+		return err
 	}
 	id := model.WorkerID(p.GetId())
 	old, known := t.findWorker(id)
 	if known {
-		if res, ok := mayRegister(old, p); !ok {
-			return res
+		if err := mayRegister(old, p); err != nil {
+			return err
 		}
 	}
 	switch {
@@ -64,20 +64,20 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 	}
 	t.reconcileInventory(id, p, rebooted)
 	t.updateDrainState(id)
-	return Result{}
+	return nil
 }
 
 // mayRegister rejects a certificate name other than the one the worker first registered with.
 // Workers generate random IDs, so trust on first use is sufficient. Without TLS the network is
 // trusted and nothing is checked.
-func mayRegister(w *model.Worker, p *replogv1.RegisterWorker) (Result, bool) {
+func mayRegister(w *model.Worker, p *replogv1.RegisterWorker) error {
 	if w.Certificate == "" || p.GetCertificate() == "" || w.Certificate == p.GetCertificate() {
-		return Result{}, true
+		return nil
 	}
 	return reject(model.RejectCertificate,
 		"worker %s is registered with certificate name %q but presented %q; "+
 			"issue a certificate with the original name, or start the worker with an empty data directory",
-		w.ID, w.Certificate, p.GetCertificate()), false
+		w.ID, w.Certificate, p.GetCertificate())
 }
 
 // liveWorkerWith returns the worker that holds a certificate name and is neither DEAD nor LEFT, or nil.
@@ -94,7 +94,7 @@ func (t *tx) liveWorkerWith(certificate string) (holder *model.Worker) {
 	return holder
 }
 
-func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {
+func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) error {
 	if err := validID("worker", p.GetId()); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
@@ -112,7 +112,7 @@ func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {
 	if err := offer.Validate(); err != nil {
 		return reject(model.RejectInvalid, "worker %s: %v", p.GetId(), err)
 	}
-	return Result{}
+	return nil
 }
 
 // renewWorker updates an existing worker from its registration.
@@ -182,18 +182,18 @@ func (t *tx) unfinishedOn(id model.WorkerID) []*model.Executor {
 	return out
 }
 
-func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) Result {
+func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) (Result, error) {
 	id := model.WorkerID(p.GetId())
 	w, ok := t.findWorker(id)
 	if !ok {
-		return reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
+		return Result{}, reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
 	}
 	if w.Incarnation != p.GetIncarnation() {
-		return reject(model.RejectIncarnation, "worker %s is in incarnation %d, not %d",
+		return Result{}, reject(model.RejectIncarnation, "worker %s is in incarnation %d, not %d",
 			id, w.Incarnation, p.GetIncarnation())
 	}
 	if w.State == model.WorkerLeft {
-		return Result{Repeated: true}
+		return Result{Repeated: true}, nil
 	}
 	reason := p.GetReason()
 	if reason == "" {
@@ -203,32 +203,32 @@ func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) Result {
 	t.loseOn(id, "worker left: "+reason, neverStartedIfPlaced, func(model.Policy) bool { return true })
 	t.setWorkerState(t.editWorker(id), model.WorkerLeft, reason)
 	t.auditLine(c, "leave worker", string(id))
-	return Result{}
+	return Result{}, nil
 }
 
 // markWorker applies the leader's liveness decision, unless the worker has made contact since.
-func (t *tx) markWorker(c *replogv1.Command, p *replogv1.MarkWorker) Result {
-	if res := checkMark(p); res.Rejection != model.RejectNone {
-		return res
+func (t *tx) markWorker(c *replogv1.Command, p *replogv1.MarkWorker) (Result, error) {
+	if err := checkMark(p); err != nil {
+		return Result{}, err
 	}
 	id, state := model.WorkerID(p.GetId()), model.WorkerState(p.GetState())
 	w, ok := t.findWorker(id)
 	if !ok {
-		return reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
+		return Result{}, reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
 	}
-	if res := checkEvidence(w, p); res.Rejection != model.RejectNone {
-		return res
+	if err := checkEvidence(w, p); err != nil {
+		return Result{}, err
 	}
 	switch {
 	case w.State == state && state == model.WorkerUnreachable:
-		return Result{Repeated: t.expireLease(id, p) == 0}
+		return Result{Repeated: t.expireLease(id, p) == 0}, nil
 	case w.State == state && state != model.WorkerRestarting, state == model.WorkerAlive && w.State.Up():
-		return Result{Repeated: true}
+		return Result{Repeated: true}, nil
 	case w.State.Gone():
-		return reject(model.RejectTransition,
+		return Result{}, reject(model.RejectTransition,
 			"worker %s is %s; only a new incarnation can become %s", id, w.State, state)
 	case w.State == model.WorkerRestarting && state != model.WorkerRestarting && t.tick < w.RestartUntil:
-		return reject(model.RejectTransition, "worker %s is restarting; its grace period expires in %d ms",
+		return Result{}, reject(model.RejectTransition, "worker %s is restarting; its grace period expires in %d ms",
 			id, w.RestartUntil-t.tick)
 	}
 	switch state {
@@ -236,21 +236,21 @@ func (t *tx) markWorker(c *replogv1.Command, p *replogv1.MarkWorker) Result {
 		t.setWorkerState(t.editWorker(id), state, p.GetReason())
 		t.editWorker(id).RestartUntil = t.tick + p.GetRestartWindowMs()
 		t.auditLine(c, "restart worker", string(id))
-		return Result{}
+		return Result{}, nil
 	case model.WorkerDead:
-		return t.declareDead(c, w, p)
+		return t.declareDead(c, w, p), nil
 	case model.WorkerAlive: // responsive, but possibly draining
 		t.setWorkerState(t.editWorker(id), t.upState(w), drainOf(w))
-		return Result{}
+		return Result{}, nil
 	default: // WorkerUnreachable, the only other state that checkMark allows
 		t.expireLease(id, p)
 		t.setWorkerState(t.editWorker(id), state, p.GetReason())
-		return Result{}
+		return Result{}, nil
 	}
 }
 
 // checkMark validates the command's fields.
-func checkMark(p *replogv1.MarkWorker) Result {
+func checkMark(p *replogv1.MarkWorker) error {
 	state := model.WorkerState(p.GetState())
 	markable := []model.WorkerState{
 		model.WorkerAlive, model.WorkerUnreachable, model.WorkerRestarting, model.WorkerDead,
@@ -263,11 +263,11 @@ func checkMark(p *replogv1.MarkWorker) Result {
 		return reject(model.RejectInvalid, "worker %s: restart window of %d ms: must be between 1 and %d",
 			p.GetId(), p.GetRestartWindowMs(), model.MaxRestartMs)
 	}
-	return Result{}
+	return nil
 }
 
 // checkEvidence rejects a decision based on a stale incarnation, report sequence or heartbeat.
-func checkEvidence(w *model.Worker, p *replogv1.MarkWorker) Result {
+func checkEvidence(w *model.Worker, p *replogv1.MarkWorker) error {
 	if w.Incarnation != p.GetIncarnation() || w.ReportSeq != p.GetReportSeq() {
 		return reject(model.RejectEvidence, "worker %s is at incarnation %d, report %d; the leader observed %d, %d",
 			w.ID, w.Incarnation, w.ReportSeq, p.GetIncarnation(), p.GetReportSeq())
@@ -276,7 +276,7 @@ func checkEvidence(w *model.Worker, p *replogv1.MarkWorker) Result {
 		return reject(model.RejectEvidence, "worker %s made contact at tick %d, after heartbeat %d at tick %d",
 			w.ID, w.LastContactTick, p.GetHeartbeat(), at)
 	}
-	return Result{}
+	return nil
 }
 
 // declareDead marks a worker DEAD and its executors LOST. Singletons may still

@@ -9,14 +9,14 @@ import (
 )
 
 // drainWorkers atomically takes workers out of service.
-func (t *tx) drainWorkers(c *replogv1.Command, p *replogv1.DrainWorkers) Result {
+func (t *tx) drainWorkers(c *replogv1.Command, p *replogv1.DrainWorkers) error {
 	if d := p.GetDeadlineMs(); d < 0 || d > model.MaxDrainMs {
 		return reject(model.RejectInvalid,
 			"deadline of %d ms: must be between 0 (none) and %d", d, int64(model.MaxDrainMs))
 	}
-	ids, res := t.namedWorkers(p.GetWorkers())
-	if res.Rejection != model.RejectNone {
-		return res
+	ids, err := t.namedWorkers(p.GetWorkers())
+	if err != nil {
+		return err
 	}
 	drain := &model.Drain{
 		Index: t.index, Reason: model.TrimReason(p.GetReason()), Principal: c.GetPrincipal(),
@@ -33,11 +33,11 @@ func (t *tx) drainWorkers(c *replogv1.Command, p *replogv1.DrainWorkers) Result 
 		t.updateDrainState(id)
 		t.auditLine(c, "drain worker", string(id))
 	}
-	return Result{}
+	return nil
 }
 
 // namedWorkers validates a list of worker IDs. DEAD and LEFT workers are allowed.
-func (t *tx) namedWorkers(names []string) ([]model.WorkerID, Result) {
+func (t *tx) namedWorkers(names []string) ([]model.WorkerID, error) {
 	if len(names) == 0 || len(names) > model.MaxDrainWorkers {
 		return nil, reject(model.RejectInvalid,
 			"%d workers: must be between 1 and %d", len(names), model.MaxDrainWorkers)
@@ -50,7 +50,7 @@ func (t *tx) namedWorkers(names []string) ([]model.WorkerID, Result) {
 		}
 		ids = append(ids, id)
 	}
-	return ids, Result{}
+	return ids, nil
 }
 
 // decommission applies the drain rule of each process on a worker.
@@ -108,10 +108,10 @@ func drainOf(w *model.Worker) string {
 func (t *tx) upState(w *model.Worker) model.WorkerState { return w.UpState(t.usedOn(w.ID).Holds()) }
 
 // undrainWorkers atomically returns workers to service, and lifts their exclusions.
-func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Result {
-	ids, res := t.namedWorkers(p.GetWorkers())
-	if res.Rejection != model.RejectNone {
-		return res
+func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) (Result, error) {
+	ids, err := t.namedWorkers(p.GetWorkers())
+	if err != nil {
+		return Result{}, err
 	}
 	repeated := true
 	for _, id := range ids {
@@ -129,7 +129,7 @@ func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Res
 		t.updateDrainState(id)
 		t.auditLine(c, "undrain worker", string(id))
 	}
-	return Result{Repeated: repeated}
+	return Result{Repeated: repeated}, nil
 }
 
 // recommission returns a worker's DECOMMISSIONING executors to RUNNING. Under DrainReplace, if that
@@ -176,8 +176,7 @@ func (t *tx) recommission(id model.WorkerID) {
 
 // overLimits reports whether more would exceed the application, queue or user limit.
 func (t *tx) overLimits(a *model.Job, more model.Amount) bool {
-	r, _ := t.checkLimits(a.Tenant(), more)
-	return r != model.RejectNone || model.UnheldCores(a, *t.meta.settings) < more.Cores
+	return t.checkLimits(a.Tenant(), more) != nil || model.UnheldCores(a, *t.meta.settings) < more.Cores
 }
 
 // trimExecutors kills the executors that tooMany selects, newest first, and returns their total
@@ -227,7 +226,7 @@ func (t *tx) stay(e *model.Executor) {
 }
 
 // stopDrained kills the listed processes if the drain that the leader observed is still active.
-func (t *tx) stopDrained(c *replogv1.Command, p *replogv1.StopDrained) Result {
+func (t *tx) stopDrained(c *replogv1.Command, p *replogv1.StopDrained) error {
 	id := model.WorkerID(p.GetWorker())
 	w, ok := t.findWorker(id)
 	if !ok {
@@ -242,5 +241,5 @@ func (t *tx) stopDrained(c *replogv1.Command, p *replogv1.StopDrained) Result {
 			t.auditLine(c, "stop drained executor", e.Ref().String())
 		}
 	}
-	return Result{}
+	return nil
 }

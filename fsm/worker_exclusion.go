@@ -11,11 +11,11 @@ import (
 )
 
 // excludeWorker stores the leader's decision. The policy is in masterd/outlier.
-func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) Result {
+func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) (Result, error) {
 	x := codec.WorkerExclusionFromProto(p.GetExclusion())
 	w, ok := t.findWorker(model.WorkerID(p.GetId()))
 	if !ok {
-		return reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
+		return Result{}, reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
 	}
 	list, wasAside := slices.Clone(w.Exclusions), w.SetAside()
 	i := slices.IndexFunc(list, func(y model.WorkerExclusion) bool { return y.ExclusionScope == x.ExclusionScope })
@@ -24,13 +24,13 @@ func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) Resul
 	alreadyStored := !p.GetLift() && exists && list[i] == x
 	switch {
 	case alreadyLifted || alreadyStored:
-		return Result{Repeated: true}
+		return Result{Repeated: true}, nil
 	case p.GetLift():
 		list = slices.Concat(list[:i], list[i+1:])
 	case exists:
 		list[i] = x
 	case len(list) > model.MaxWorkerExclusions: // one more is for all users
-		return reject(model.RejectTooMany, "worker %s already has %d exclusions", w.ID, len(list))
+		return Result{}, reject(model.RejectTooMany, "worker %s already has %d exclusions", w.ID, len(list))
 	default:
 		list = append(list, x)
 	}
@@ -39,7 +39,7 @@ func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) Resul
 	if w.SetAside() && !wasAside {
 		t.auditLine(c, "set worker aside", string(w.ID))
 	}
-	return Result{}
+	return Result{}, nil
 }
 
 func exclusionsKey(id model.WorkerID) []byte { return append([]byte{dueExclusions}, id...) }

@@ -243,9 +243,8 @@ func (s *BackfillScope) Changes() (keys []DueKey, ok bool) {
 
 // CheckInput refuses to run a step for a due time for which a predecessor has not succeeded. label names that time as
 // the user would type it. A rerun may also repeat a time for which a predecessor has never run, as the first run did.
-func CheckInput(
-	step string, predecessors []*NamedJob, key DueKey, label func(DueKey) string, rerun bool,
-) (Rejection, string) {
+// The error is a *RejectedError.
+func CheckInput(step string, predecessors []*NamedJob, key DueKey, label func(DueKey) string, rerun bool) error {
 	for _, before := range predecessors {
 		o := before.OutcomeOf(key)
 		excused := rerun && o.State == ""
@@ -254,13 +253,14 @@ func CheckInput(
 			if before.Schedule.Record == nil { // below feature level 4
 				first, missing = before.Key.Name, ""
 			}
-			return RejectNoInput, fmt.Sprintf("%s runs after %s, which has not succeeded for %s (%s): "+
+			text := fmt.Sprintf("%s runs after %s, which has not succeeded for %s (%s): "+
 				"add --only, or run the earlier steps too with `hearth schedule run %s --user %s --for %[3]s%[7]s`",
 				step, before.Key.Name, label(key), o.Describe(),
 				safetext.ShellWord(first, "NAME"), safetext.ShellWord(before.Key.Owner, "USER"), missing)
+			return RejectNoInput.Err(text)
 		}
 	}
-	return RejectNone, ""
+	return nil
 }
 
 // TextNeedsDueTime refuses to run a later step, whose name it takes, for the present time.

@@ -108,7 +108,7 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 		return fsm.Result{}, err
 	}
 	defer release()
-	if res.Rejection != model.RejectNone {
+	if res.Err() != nil {
 		// A refusal counts only if the state is current. It is not on a leader that has yet to apply the entries of
 		// earlier terms, or was deposed, or has the first attempt of this request in flight.
 		if err := c.awaitCurrentState(ctx, caughtUp); err != nil {
@@ -116,7 +116,7 @@ func (c *Committer) proposeIfAccepted(ctx context.Context, cmd *replogv1.Command
 		}
 		res = c.Node.DryRun(cmd)
 	}
-	if res.Rejection != model.RejectNone || res.Remembered {
+	if res.Err() != nil || res.Remembered {
 		return res, nil
 	}
 	return c.Node.Propose(ctx, cmd)

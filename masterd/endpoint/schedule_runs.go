@@ -166,8 +166,8 @@ func checkMissing(v *fsm.View, scope *model.BackfillScope, last model.DueKey, no
 func checkInput(v *fsm.View, j *model.NamedJob, table recurring.Timetable, dues []recurring.Due, rerun bool) error {
 	predecessors := v.Predecessors(j)
 	for _, due := range dues {
-		if why, text := model.CheckInput(j.Key.Name, predecessors, due.Period.Key, table.Label, rerun); text != "" {
-			return why.Err(text)
+		if err := model.CheckInput(j.Key.Name, predecessors, due.Period.Key, table.Label, rerun); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -175,7 +175,7 @@ func (p *planner) count(results []fsm.Result) (rejected int) {
 	accepted := 0
 	for _, r := range results {
 		for _, v := range r.Placements {
-			if v.Rejection == model.RejectNone {
+			if v.Err() == nil {
 				accepted++
 				continue
 			}

@@ -45,7 +45,7 @@ func (p *planner) preempt(ctx context.Context) (time.Duration, error) {
 	results, err := p.propose(ctx, claimCommands(wave))
 	for _, r := range results {
 		for i, v := range r.Placements {
-			if v.Rejection != model.RejectNone {
+			if v.Err() != nil {
 				p.log.Debug("claim rejected", "reason", string(v.Rejection), "text", v.Text)
 				continue
 			}

@@ -79,7 +79,7 @@ func (w *world) place(plan []model.Placement) ([]Placement, error) {
 	var out []Placement
 	for i, p := range plan {
 		v, name := res.Placements[i], w.names[string(p.Job)]
-		if v.Rejection != model.RejectNone {
+		if v.Err() != nil {
 			return nil, fmt.Errorf("%w: %s", ErrRejected, v.Text)
 		}
 		placed := Placement{Worker: p.Worker, Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: addresses(p.Resources)}

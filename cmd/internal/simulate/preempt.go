@@ -47,7 +47,7 @@ func (w *world) claim(wave []model.Claim) error {
 		if err != nil {
 			return err
 		}
-		if v := res.Placements[0]; v.Rejection != model.RejectNone {
+		if v := res.Placements[0]; v.Err() != nil {
 			return fmt.Errorf("%w: %s", ErrRejected, v.Text)
 		}
 		if c.Kind != model.ClaimPause {

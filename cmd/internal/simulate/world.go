@@ -91,7 +91,7 @@ func (w *world) commit(c *replogv1.Command) (fsm.Result, error) {
 		}
 	}
 	res := out.Results[0]
-	if res.Rejection != model.RejectNone {
+	if res.Err() != nil {
 		return res, res.Rejection.Err(w.replaceIDs(res.Text))
 	}
 	return res, nil
