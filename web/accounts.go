@@ -1,10 +1,12 @@
 package web
 
 import (
+	"context"
 	"net/http"
 	"slices"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/rpc"
 )
 
 // These pages read through Actions, so the RPCs decide who may see what, and audit a refusal.
@@ -17,7 +19,11 @@ type secretsBody struct {
 // secrets lists the names of the viewer's secrets, or of everyone's for an operator.
 func (h *Handler) secrets(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	q, token := readQuery(r), r.URL.Query().Get("page_token")
-	list, err := h.cfg.Actions.Secrets(r, h.tokenOf(r), api.Page{PageSize: q.Rows, PageToken: token})
+	var list api.SecretsResponse
+	err := h.asSender(r, func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) (err error) {
+		list, err = master.Secrets(ctx, api.Page{PageSize: q.Rows, PageToken: token})
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -40,7 +46,11 @@ type userRow struct {
 
 // users lists the users, like `hearth user list`.
 func (h *Handler) users(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	tokens, err := h.cfg.Actions.Tokens(r, h.tokenOf(r))
+	var tokens []api.TokenView
+	err := h.asSender(r, func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) (err error) {
+		tokens, err = master.Tokens(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}

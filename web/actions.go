@@ -2,40 +2,49 @@ package web
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 )
 
-// Actions changes the cluster on behalf of the sender of a request. It authorizes and audits each
-// call like the equivalent RPC, and blocks until the leader has committed it. token is as for
-// [Gate.Admit].
+// drainDeadline is the default deadline of `hearth worker drain`.
+const drainDeadline = time.Hour
+
+// Actions makes RPCs on behalf of the sender of a request. They are authorized and audited like the sender's own RPCs.
 type Actions interface {
-	// Submit submits a job. Calls with the same requestID, unless it is empty, return the same job.
-	Submit(r *http.Request, token, requestID string, spec model.JobSpec) (api.SubmitJobResponse, error)
-	// KillJob takes a full ID. That of an application does not stand for its cluster-mode driver.
-	KillJob(r *http.Request, token string, id model.JobID) error
-	// Rerun starts a terminated job again, and returns the new job. requestID is as for Submit.
-	Rerun(r *http.Request, token, requestID string, req api.RerunRequest) (model.JobID, error)
-	// SetSchedule creates or updates a schedule of the sender.
-	SetSchedule(r *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error)
-	// RunSchedule is like Rerun for the job of a schedule.
-	RunSchedule(r *http.Request, token, requestID string, req api.RunScheduleRequest) (api.RunResponse, error)
-	ChangeSchedule(r *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error
-	// Webhooks changes nothing, but only the leader knows the state of deliveries.
-	Webhooks(r *http.Request, token string) (api.WebhooksView, error)
-	// Secrets and Tokens change nothing either. Fewer users may call them than may read the Source.
-	Secrets(r *http.Request, token string, page api.Page) (api.SecretsResponse, error)
-	Tokens(r *http.Request, token string) ([]api.TokenView, error)
-	// EndSessions changes the token's Gate.SessionKey.
-	EndSessions(r *http.Request, token string) error
-	// Drain drains workers with the default deadline.
-	Drain(r *http.Request, token string, workers api.WorkerChoice) error
-	Undrain(r *http.Request, token string, workers api.WorkerChoice) error
+	// Call lends send a client that has the credentials of r. token is as for [Gate.Admit]. If send succeeds, Call
+	// waits briefly until this master has applied the change, so that the next page shows it.
+	Call(r *http.Request, token string, send SendFunc) error
+}
+
+// SendFunc makes one RPC with the given context. call has a new request ID.
+type SendFunc func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error
+
+// asSender runs send with the credentials of r.
+func (h *Handler) asSender(r *http.Request, send SendFunc) error {
+	return h.cfg.Actions.Call(r, h.tokenOf(r), send)
+}
+
+// write calls a method of rpc.MasterClient, such as rpc.MasterClient.Rerun, with the credentials of r. Calls with the
+// same requestID, unless it is empty, take effect once and return the same job.
+func write[Req, Resp any](
+	h *Handler, r *http.Request, requestID string,
+	method func(rpc.MasterClient, context.Context, rpc.CallInfo, Req) (Resp, error), req Req,
+) (resp Resp, err error) {
+	err = h.asSender(r, func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) (err error) {
+		call.RequestID = cmp.Or(requestID, call.RequestID)
+		resp, err = method(master, ctx, call, req)
+		return err
+	})
+	return resp, err
 }
 
 // registerActions adds the paths that the UI's forms post to. The kill paths are those of Spark's
@@ -43,7 +52,7 @@ type Actions interface {
 func (h *Handler) registerActions() {
 	forms := map[string]func(http.ResponseWriter, *http.Request) error{
 		"/app/kill": h.killApp, "/driver/kill": h.killJob, "/workers/kill": h.drainHosts,
-		"/workers/{id}/drain": h.changeWorker(Actions.Drain), "/workers/{id}/undrain": h.changeWorker(Actions.Undrain),
+		"/workers/{id}/drain": h.changeWorker(h.drain), "/workers/{id}/undrain": h.changeWorker(h.undrain),
 		"/jobs/{id}/rerun": h.rerunJob, schedulePattern + "/run": h.runSchedule,
 	}
 	for _, action := range scheduleActions() {
@@ -107,7 +116,7 @@ func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillJob(r, h.tokenOf(r), model.JobID(id)); err != nil {
+	if err := h.killByID(r, model.JobID(id)); err != nil {
 		return err
 	}
 	http.Redirect(w, r, jobPath(id), http.StatusSeeOther)
@@ -133,7 +142,14 @@ func (h *Handler) kill(r *http.Request, id string) (model.JobID, error) {
 	if err != nil {
 		return "", err
 	}
-	return job, h.cfg.Actions.KillJob(r, h.tokenOf(r), job)
+	return job, h.killByID(r, job)
+}
+
+// killByID takes a full ID. That of an application does not stand for its cluster-mode driver.
+func (h *Handler) killByID(r *http.Request, id model.JobID) error {
+	return h.asSender(r, func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.KillJob(ctx, call, id, "")
+	})
 }
 
 // refusedError gives the error page of a form a heading, and a link back to the form's page.
@@ -145,11 +161,11 @@ type refusedError struct {
 func (e refusedError) Unwrap() error { return e.error }
 
 func (h *Handler) rerunJob(w http.ResponseWriter, r *http.Request) error {
-	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), "", api.RerunRequest{ID: model.JobID(r.PathValue("id"))})
+	resp, err := write(h, r, "", rpc.MasterClient.Rerun, api.RerunRequest{ID: model.JobID(r.PathValue("id"))})
 	if err != nil {
 		return refusedError{err, "The job was not started", jobPath(r.PathValue("id"))}
 	}
-	http.Redirect(w, r, jobPath(string(id)), http.StatusSeeOther)
+	http.Redirect(w, r, jobPath(string(resp.ID)), http.StatusSeeOther)
 	return nil
 }
 
@@ -158,7 +174,7 @@ func (h *Handler) changeSchedule(action model.ScheduleAction) func(http.Response
 	return func(w http.ResponseWriter, r *http.Request) error {
 		ref := scheduleRefOf(r)
 		path := backOr(r, ref.Path())
-		if err := h.cfg.Actions.ChangeSchedule(r, h.tokenOf(r), ref, action); err != nil {
+		if err := h.applyToSchedule(r, action); err != nil {
 			return refusedError{err, "The schedule was not changed", path}
 		}
 		if action == model.ScheduleDelete {
@@ -169,12 +185,30 @@ func (h *Handler) changeSchedule(action model.ScheduleAction) func(http.Response
 	}
 }
 
+// applyToSchedule applies action to the schedule in the path.
+func (h *Handler) applyToSchedule(r *http.Request, action model.ScheduleAction) error {
+	return h.asSender(r, func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.ChangeSchedule(ctx, call, scheduleRefOf(r), action)
+	})
+}
+
+func (h *Handler) drain(r *http.Request, workers api.WorkerChoice) error {
+	terms := model.DrainTerms{Reason: "requested over HTTP", DeadlineMs: drainDeadline.Milliseconds()}
+	_, err := write(h, r, "", rpc.MasterClient.DrainWorkers, api.DrainRequest{Workers: workers, Terms: terms})
+	return err
+}
+
+func (h *Handler) undrain(r *http.Request, workers api.WorkerChoice) error {
+	_, err := write(h, r, "", rpc.MasterClient.UndrainWorkers, workers)
+	return err
+}
+
 func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 	hosts := r.Form["host"]
 	if len(hosts) == 0 {
 		return fmt.Errorf("%w: %s needs at least one parameter host=HOST", model.ErrInvalid, r.URL.Path)
 	}
-	if err := h.cfg.Actions.Drain(r, h.tokenOf(r), api.WorkerChoice{Hosts: hosts}); err != nil {
+	if err := h.drain(r, api.WorkerChoice{Hosts: hosts}); err != nil {
 		return err
 	}
 	plain(w, http.StatusOK, "draining")
@@ -183,11 +217,11 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 
 // changeWorker returns a handler that applies change to the worker in the path and shows its page.
 func (h *Handler) changeWorker(
-	change func(Actions, *http.Request, string, api.WorkerChoice) error,
+	change func(*http.Request, api.WorkerChoice) error,
 ) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		id := r.PathValue("id")
-		if err := change(h.cfg.Actions, r, h.tokenOf(r), api.WorkerChoice{IDs: []string{id}}); err != nil {
+		if err := change(r, api.WorkerChoice{IDs: []string{id}}); err != nil {
 			return err
 		}
 		http.Redirect(w, r, "/workers/"+url.PathEscape(id), http.StatusSeeOther)

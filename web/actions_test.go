@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 )
 
 const (
@@ -33,69 +35,83 @@ type fakeActions struct {
 	requestID string // of the last schedule, run or rerun
 }
 
-func (k *fakeActions) record(token string, what any) error {
-	k.calls = append(k.calls, fmt.Sprint(token, " ", what))
-	return k.err
+func (k *fakeActions) Call(r *http.Request, token string, send SendFunc) error {
+	m := fakeMaster{fakeActions: k, token: token}
+	master := rpc.MasterClient{ClusterService: m, AccessService: m, ScheduleService: m, SubmissionService: m, WebhookService: m}
+	return send(r.Context(), master, rpc.CallInfo{RequestID: newRequestID})
 }
 
-func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.JobSpec) (api.SubmitJobResponse, error) {
+// newRequestID is the request ID that fakeActions offers to each call.
+const newRequestID = "new"
+
+// fakeMaster serves the RPCs of one token. Those that the web UI does not use panic.
+type fakeMaster struct {
+	rpc.MasterClient
+	*fakeActions
+	token string
+}
+
+func (m fakeMaster) record(what any) error {
+	m.calls = append(m.calls, fmt.Sprint(m.token, " ", what))
+	return m.err
+}
+
+func (m fakeMaster) SubmitJob(_ context.Context, _ rpc.CallInfo, spec model.JobSpec) (api.SubmitJobResponse, error) {
 	if spec.IsDriver() {
-		k.driver = spec
-		return api.SubmitJobResponse{Job: "driver-1", Warning: k.warning}, k.record(token, "submit driver")
+		m.driver = spec
+		return api.SubmitJobResponse{Job: "driver-1", Warning: m.warning}, m.record("submit driver")
 	}
-	k.spec = spec
-	return api.SubmitJobResponse{Job: someApp}, k.record(token, "submit")
+	m.spec = spec
+	return api.SubmitJobResponse{Job: someApp}, m.record("submit")
 }
 
-func (k *fakeActions) EndSessions(_ *http.Request, token string) error {
-	return k.record(token, "end sessions")
-}
+func (m fakeMaster) EndSessions(context.Context, rpc.CallInfo) error { return m.record("end sessions") }
 
-func (k *fakeActions) KillJob(_ *http.Request, token string, id model.JobID) error {
+func (m fakeMaster) KillJob(_ context.Context, _ rpc.CallInfo, id model.JobID, _ string) error {
 	if model.IsDriver(id) {
-		return k.record(token, "driver "+id)
+		return m.record("driver " + id)
 	}
-	return k.record(token, "app "+id)
+	return m.record("app " + id)
 }
 
-func (k *fakeActions) Rerun(_ *http.Request, token, requestID string, req api.RerunRequest) (model.JobID, error) {
-	k.requestID = requestID
-	return someApp, k.record(token, "rerun "+string(req.ID))
+func (m fakeMaster) Rerun(_ context.Context, call rpc.CallInfo, req api.RerunRequest) (api.RunResponse, error) {
+	m.requestID = call.RequestID
+	return api.RunResponse{ID: someApp}, m.record("rerun " + string(req.ID))
 }
 
-func (k *fakeActions) SetSchedule(_ *http.Request, token, requestID string, req api.SetScheduleRequest) (api.SetScheduleResponse, error) {
-	k.schedule, k.requestID = req, requestID
+func (m fakeMaster) SetSchedule(_ context.Context, call rpc.CallInfo, req api.SetScheduleRequest) (api.SetScheduleResponse, error) {
+	m.schedule, m.requestID = req, call.RequestID
 	resp := api.SetScheduleResponse{Updated: true, Schedule: api.ScheduleView{Cron: req.Cron}, ActiveRuns: []model.JobID{someApp}}
-	return resp, k.record(token, "set schedule")
+	return resp, m.record("set schedule")
 }
 
-func (k *fakeActions) RunSchedule(_ *http.Request, token, requestID string, req api.RunScheduleRequest) (api.RunResponse, error) {
-	k.run, k.requestID = req, requestID
-	return api.RunResponse{ID: someApp}, k.record(token, fmt.Sprint("run ", req.Schedule)+req.For+req.From+req.To)
+func (m fakeMaster) RunSchedule(_ context.Context, call rpc.CallInfo, req api.RunScheduleRequest) (api.RunResponse, error) {
+	m.run, m.requestID = req, call.RequestID
+	return api.RunResponse{ID: someApp}, m.record(fmt.Sprint("run ", req.Schedule) + req.For + req.From + req.To)
 }
 
-func (k *fakeActions) ChangeSchedule(_ *http.Request, token string, ref api.ScheduleRef, action model.ScheduleAction) error {
-	return k.record(token, fmt.Sprint(action, " ", ref))
+func (m fakeMaster) ChangeSchedule(_ context.Context, _ rpc.CallInfo, ref api.ScheduleRef, action model.ScheduleAction) error {
+	return m.record(fmt.Sprint(action, " ", ref))
 }
 
-func (k *fakeActions) Webhooks(_ *http.Request, token string) (api.WebhooksView, error) {
-	return api.WebhooksView{Version: api.ViewVersion, Webhooks: []api.WebhookView{{Name: "oncall"}}}, k.record(token, "webhooks")
+func (m fakeMaster) Webhooks(context.Context) (api.WebhooksView, error) {
+	return api.WebhooksView{Version: api.ViewVersion, Webhooks: []api.WebhookView{{Name: "oncall"}}}, m.record("webhooks")
 }
 
-func (k *fakeActions) Secrets(_ *http.Request, token string, page api.Page) (api.SecretsResponse, error) {
-	return k.secrets, k.record(token, "secrets "+page.PageToken)
+func (m fakeMaster) Secrets(_ context.Context, page api.Page) (api.SecretsResponse, error) {
+	return m.secrets, m.record("secrets " + page.PageToken)
 }
 
-func (k *fakeActions) Tokens(_ *http.Request, token string) ([]api.TokenView, error) {
-	return k.tokens, k.record(token, "tokens")
+func (m fakeMaster) Tokens(context.Context) ([]api.TokenView, error) {
+	return m.tokens, m.record("tokens")
 }
 
-func (k *fakeActions) Drain(_ *http.Request, token string, workers api.WorkerChoice) error {
-	return k.record(token, fmt.Sprint("drain ", workers.IDs, workers.Hosts))
+func (m fakeMaster) DrainWorkers(_ context.Context, _ rpc.CallInfo, req api.DrainRequest) (api.DrainResponse, error) {
+	return api.DrainResponse{}, m.record(fmt.Sprint("drain ", req.Workers.IDs, req.Workers.Hosts, " ", req.Terms.DeadlineMs))
 }
 
-func (k *fakeActions) Undrain(_ *http.Request, token string, workers api.WorkerChoice) error {
-	return k.record(token, fmt.Sprint("undrain ", workers.IDs))
+func (m fakeMaster) UndrainWorkers(_ context.Context, _ rpc.CallInfo, workers api.WorkerChoice) (api.DrainResponse, error) {
+	return api.DrainResponse{}, m.record(fmt.Sprint("undrain ", workers.IDs))
 }
 
 func header(name, value string) func(*http.Request) {
@@ -114,8 +130,8 @@ func TestActions_Requests(t *testing.T) {
 		{"application", "POST", killApp, header("Origin", "http://example.com"), 303, []string{"right app " + someApp}},
 		{"driver", "POST", "/driver/kill?terminate=true&id=" + someDriver, cookie, 303, []string{"right driver " + someDriver}},
 		{"unknown job", "POST", "/driver/kill?terminate=true&id=d", cookie, 404, nil},
-		{"workers", "POST", "/workers/kill/?host=a&host=b", cookie, 200, []string{"right drain [] [a b]"}},
-		{"drain", "POST", "/workers/w/drain", cookie, 303, []string{"right drain [w] []"}},
+		{"workers", "POST", "/workers/kill/?host=a&host=b", cookie, 200, []string{"right drain [] [a b] 3600000"}},
+		{"drain", "POST", "/workers/w/drain", cookie, 303, []string{"right drain [w] [] 3600000"}},
 		{"undrain", "POST", "/workers/w/undrain", cookie, 303, []string{"right undrain [w]"}},
 		{"drain from another site", "POST", "/workers/w/drain", header("Sec-Fetch-Site", "cross-site"), 403, nil},
 		{"rerun", "POST", "/jobs/" + someDriver + "/rerun", cookie, 303, []string{"right rerun " + someDriver}},

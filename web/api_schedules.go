@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/api/jobspec"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -69,7 +71,7 @@ func (h *Handler) v1SetSchedule(w http.ResponseWriter, r *http.Request) error {
 		Submission: submission, Cron: in.GetCron(), TimeZone: in.GetTimeZone(), After: in.GetAfter(),
 		AlsoAfter: in.GetAlsoAfter(),
 	}
-	resp, err := h.cfg.Actions.SetSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
+	resp, err := write(h, r, requestID(readerOf(r), h.tokenOf(r), &in), rpc.MasterClient.SetSchedule, req)
 	if err != nil {
 		return err
 	}
@@ -112,7 +114,7 @@ func (h *Handler) v1RunSchedule(w http.ResponseWriter, r *http.Request) error {
 		Schedule: ref, For: in.GetFor(), From: in.GetFrom(), To: in.GetTo(), Only: in.GetOnly(),
 		Missing: in.GetMissing(), DryRun: in.GetDryRun(),
 	}
-	resp, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
+	resp, err := write(h, r, requestID(readerOf(r), h.tokenOf(r), &in), rpc.MasterClient.RunSchedule, req)
 	if err != nil {
 		return err
 	}
@@ -124,15 +126,20 @@ func (h *Handler) v1ChangeSchedule(action model.ScheduleAction) func(http.Respon
 		if err := checkNoBody(r, string(action)); err != nil {
 			return err
 		}
-		if err := h.cfg.Actions.ChangeSchedule(r, h.tokenOf(r), scheduleRefOf(r), action); err != nil {
+		if err := h.applyToSchedule(r, action); err != nil {
 			return err
 		}
 		return writeJSON(w, &apiv1.ChangeScheduleResponse{})
 	}
 }
 
+// v1Webhooks makes an RPC, because only the leader knows the state of deliveries.
 func (h *Handler) v1Webhooks(w http.ResponseWriter, r *http.Request) error {
-	list, err := h.cfg.Actions.Webhooks(r, h.tokenOf(r))
+	var list api.WebhooksView
+	err := h.asSender(r, func(ctx context.Context, master rpc.MasterClient, _ rpc.CallInfo) (err error) {
+		list, err = master.Webhooks(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/internal/usertext"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/rpc"
 )
 
 // registerWrites adds the POST methods of api.proto.
@@ -107,7 +108,7 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	resp, err := h.cfg.Actions.Submit(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
+	resp, err := write(h, r, requestID(readerOf(r), h.tokenOf(r), &in), rpc.MasterClient.SubmitJob, spec)
 	if err != nil {
 		return err
 	}
@@ -137,11 +138,11 @@ func (h *Handler) v1Rerun(w http.ResponseWriter, r *http.Request) error {
 	}
 	in.Id = r.PathValue("id")
 	req := api.RerunRequest{ID: model.JobID(in.GetId()), Only: in.GetOnly()}
-	id, err := h.cfg.Actions.Rerun(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), req)
+	resp, err := write(h, r, requestID(readerOf(r), h.tokenOf(r), &in), rpc.MasterClient.Rerun, req)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, &apiv1.JobRef{Id: string(id)})
+	return writeJSON(w, &apiv1.JobRef{Id: string(resp.ID)})
 }
 
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.

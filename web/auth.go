@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
 )
 
@@ -206,7 +207,9 @@ func (h *Handler) endSessions(r *http.Request) error {
 		return err
 	}
 	defer release()
-	return h.cfg.Actions.EndSessions(r, token)
+	return h.cfg.Actions.Call(r, token, func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.EndSessions(ctx, call) // which changes the token's Gate.SessionKey
+	})
 }
 
 // localRedirect returns next if it is a local path, and "/" otherwise, to prevent open redirects.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 )
 
 // This file has the dialog that says what a run or a backfill would start, and the form that it posts.
@@ -81,7 +82,7 @@ func backOr(r *http.Request, path string) string {
 
 func (h *Handler) runSchedule(w http.ResponseWriter, r *http.Request) error {
 	ref := scheduleRefOf(r)
-	resp, err := h.cfg.Actions.RunSchedule(r, h.tokenOf(r), "", runRequestOf(ref, r.Form))
+	resp, err := write(h, r, "", rpc.MasterClient.RunSchedule, runRequestOf(ref, r.Form))
 	if err != nil {
 		return refusedError{err, "Nothing was started", backOr(r, ref.Path())}
 	}

@@ -229,7 +229,7 @@ func TestSetSchedule_BothKinds(t *testing.T) {
 		wants(t, w.Header().Get("Hearth-Warning"), "DB_PASSWORD")
 		wants(t, strings.Join(w.Header().Values("Hearth-Warning"), "\n"), "hearth kill "+string(someApp))
 		job := k.schedule.Submission
-		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind, job.Name, job.Notify, k.requestID != "", job.ReadOnlyDir}
+		got := []any{k.schedule.Cron, k.schedule.TimeZone, job.Kind, job.Name, job.Notify, strings.HasPrefix(k.requestID, "http-"), job.ReadOnlyDir}
 		if diff := cmp.Diff([]any{"0 2 * * *", "Asia/Tokyo", kind, "n", "data", true, true}, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", field, diff)
 		}
@@ -264,14 +264,14 @@ func TestRuns_RequestIDCoversThePath(t *testing.T) {
 		wants(t, request(h, http.MethodPost, path, body(text)).Body.String(), `"id": "`+someApp)
 		return k.requestID
 	}
-	seen := map[string]bool{"": true}
+	seen := map[string]bool{"": true, newRequestID: true}
 	for _, path := range []string{
 		"/v1/jobs/" + doneApp + "/rerun", "/v1/jobs/" + someDriver + "/rerun", "/v1/schedules/ada/a/run", "/v1/schedules/ada/b/run", "/v1/schedules/bob/a/run",
 	} {
 		const keyed = `{"request_id": "r"}`
 		first, retry, plain := send(path, keyed), send(path, keyed), send(path, "")
-		if seen[first] || retry != first || plain != "" {
-			t.Errorf("%s: got the IDs %q, %q and %q; want a new one, the same, and none", path, first, retry, plain)
+		if seen[first] || retry != first || plain != newRequestID {
+			t.Errorf("%s: got the IDs %q, %q and %q; want one of its own, the same, and that of Actions", path, first, retry, plain)
 		}
 		seen[first] = true
 	}
