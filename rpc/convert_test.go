@@ -148,6 +148,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"jobs request":           roundTrip(convert.JobsRequestToProto, convert.JobsRequestFromProto),
 		"job request":            roundTrip(convert.JobRequestToProto, convert.JobRequestFromProto),
 		"wait request":           roundTrip(convert.WaitJobRequestToProto, convert.WaitJobRequestFromProto),
+		"set schedule request":   roundTrip(convert.SetScheduleRequestToProto, convert.SetScheduleRequestFromProto),
 		"drain request":          roundTrip(convert.DrainRequestToProto, convert.DrainRequestFromProto),
 		"drain response":         roundTrip(convert.DrainResponseToProto, convert.DrainResponseFromProto),
 		"drain terms":            roundTrip(convert.DrainTermsToProto, convert.DrainTermsFromProto),

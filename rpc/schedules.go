@@ -30,10 +30,7 @@ type schedulesServer struct {
 }
 
 func (s *schedulesServer) SetSchedule(ctx context.Context, in *pb.SetScheduleRequest) (*pb.SetScheduleResponse, error) {
-	req := api.SetScheduleRequest{
-		Submission: convert.JobSpecFromProto(in.GetSubmission()), Cron: in.GetCron(), TimeZone: in.GetTimeZone(),
-		After: in.GetAfter(), AlsoAfter: in.GetAlsoAfter(),
-	}
+	req := convert.SetScheduleRequestFromProto(in)
 	if req.After == "" && len(req.AlsoAfter) > 0 {
 		return nil, fmt.Errorf("%w: also_after adds to after, so name the first predecessor there", model.ErrInvalid)
 	}
@@ -96,11 +93,7 @@ func ScheduleClient(c *Conn) ScheduleService {
 func (c *schedulesClient) SetSchedule(
 	ctx context.Context, call CallInfo, req api.SetScheduleRequest,
 ) (api.SetScheduleResponse, error) {
-	in := &pb.SetScheduleRequest{
-		Submission: convert.JobSpecToProto(req.Submission), Cron: req.Cron, TimeZone: req.TimeZone, After: req.After,
-		AlsoAfter: req.AlsoAfter,
-	}
-	out, err := callWrite(withCall(ctx, call), c.pb.SetSchedule, in)
+	out, err := callWrite(withCall(ctx, call), c.pb.SetSchedule, convert.SetScheduleRequestToProto(req))
 	return convert.SetScheduleResponseFromProto(out), err
 }
 

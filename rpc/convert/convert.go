@@ -136,6 +136,8 @@ type Converters interface {
 
 	// Schedules, Submissions and Webhooks services.
 
+	SetScheduleRequestToProto(api.SetScheduleRequest) *pb.SetScheduleRequest
+	SetScheduleRequestFromProto(*pb.SetScheduleRequest) api.SetScheduleRequest
 	SetScheduleResponseToProto(api.SetScheduleResponse) *pb.SetScheduleResponse
 	SetScheduleResponseFromProto(*pb.SetScheduleResponse) api.SetScheduleResponse
 	// goverter:autoMap Page

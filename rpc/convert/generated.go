@@ -2105,6 +2105,28 @@ func SecretsResponseToProto(source api.SecretsResponse) *v1.SecretsResponse {
 	return &clusterv1SecretsResponse
 }
 
+func SetScheduleRequestFromProto(source *v1.SetScheduleRequest) api.SetScheduleRequest {
+	var apiSetScheduleRequest api.SetScheduleRequest
+	if source != nil {
+		apiSetScheduleRequest.Submission = JobSpecFromProto((*source).Submission)
+		apiSetScheduleRequest.Cron = (*source).Cron
+		apiSetScheduleRequest.TimeZone = (*source).TimeZone
+		apiSetScheduleRequest.After = (*source).After
+		apiSetScheduleRequest.AlsoAfter = (*source).AlsoAfter
+	}
+	return apiSetScheduleRequest
+}
+
+func SetScheduleRequestToProto(source api.SetScheduleRequest) *v1.SetScheduleRequest {
+	var clusterv1SetScheduleRequest v1.SetScheduleRequest
+	clusterv1SetScheduleRequest.Submission = JobSpecToProto(source.Submission)
+	clusterv1SetScheduleRequest.Cron = source.Cron
+	clusterv1SetScheduleRequest.TimeZone = source.TimeZone
+	clusterv1SetScheduleRequest.After = source.After
+	clusterv1SetScheduleRequest.AlsoAfter = source.AlsoAfter
+	return &clusterv1SetScheduleRequest
+}
+
 func SetScheduleResponseFromProto(source *v1.SetScheduleResponse) api.SetScheduleResponse {
 	var apiSetScheduleResponse api.SetScheduleResponse
 	if source != nil {
