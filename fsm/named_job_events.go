@@ -102,7 +102,8 @@ func (t *tx) reportRecovery(j *model.NamedJob, by model.Run, reason string) {
 	var told []string
 	if t.stillStalled(j) {
 		told = append(told, j.StalledWebhook) // endStall tells it
-	} else {
+	} else if j.StalledRun != "" { // the stalled run has ended, so its webhook waits for this recovery too
+		j.Notices = append(j.Notices, model.Notice{Webhook: j.StalledWebhook})
 		j.StalledRun, j.StalledWebhook = "", ""
 	}
 	for _, n := range j.Notices {

@@ -156,7 +156,8 @@ func (t *tx) endRun(r *model.Job, state model.JobState, reason string) {
 	default:
 		t.stopChain(j, *entry, "")
 	}
-	endsStall := j.StalledRun == r.ID || !t.stillStalled(j)
+	followsStalledRun := !t.stillStalled(j) && !entry.Extra
+	endsStall := j.StalledRun == r.ID || followsStalledRun
 	if state == model.JobFinished && endsStall {
 		t.endStall(j, r, "the run succeeded")
 	}

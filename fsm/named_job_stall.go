@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -51,10 +53,14 @@ func (t *tx) stillStalled(j *model.NamedJob) bool {
 	return ok && !r.State.Terminal()
 }
 
-// endStall reports the recovery from a stall, if there was one. If the job has had other trouble since, the end of
-// that trouble is its recovery.
+// endStall reports the recovery from a stall, if there was one. If the same webhook has heard of other trouble, the
+// end of that trouble is the recovery. That does not apply if an unsupervised stream has resumed, because only a
+// success ends its trouble, and a stream may never end.
 func (t *tx) endStall(j *model.NamedJob, by *model.Job, reason string) {
-	if j.StalledRun != "" && len(j.Notices) == 0 && t.hasWebhook(j.StalledWebhook) {
+	otherTrouble := slices.ContainsFunc(j.Notices, func(n model.Notice) bool { return n.Webhook == j.StalledWebhook })
+	resumed := by.ID == j.StalledRun && !by.Spec.LongRunning() && !by.State.Terminal()
+	withheld := otherTrouble && !resumed
+	if j.StalledRun != "" && !withheld && t.hasWebhook(j.StalledWebhook) {
 		t.queueEvent(j, model.JobEvent{
 			Kind: model.EventRecovered, Webhook: j.StalledWebhook, Run: by.ID, Reason: reason,
 			ScheduledTime: by.Spec.ScheduledTime,

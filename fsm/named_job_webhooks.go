@@ -51,8 +51,12 @@ func (t *tx) deleteWebhook(c *replogv1.Command, name string) error {
 	forWebhook := func(e model.JobEvent) bool { return e.Webhook == name }
 	awaitsRecovery := func(n model.Notice) bool { return n.Webhook == name }
 	for _, j := range t.namedJobs.collect(nil) {
-		if slices.ContainsFunc(j.Events, forWebhook) || slices.ContainsFunc(j.Notices, awaitsRecovery) {
+		heardOfStall := j.StalledWebhook == name
+		if heardOfStall || slices.ContainsFunc(j.Events, forWebhook) || slices.ContainsFunc(j.Notices, awaitsRecovery) {
 			job := t.editNamedJob(j.Key)
+			if heardOfStall {
+				job.StalledRun, job.StalledWebhook = "", ""
+			}
 			job.Notices = slices.DeleteFunc(job.Notices, awaitsRecovery)
 			discarded += len(job.Events)
 			job.Events = slices.DeleteFunc(job.Events, forWebhook)
