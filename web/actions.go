@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // drainDeadline is the default deadline of `hearth worker drain`.
@@ -211,7 +212,7 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 	if err := h.drain(r, api.WorkerChoice{Hosts: hosts}); err != nil {
 		return err
 	}
-	plain(w, http.StatusOK, "draining")
+	httpserver.Plain(w, http.StatusOK, "draining")
 	return nil
 }
 

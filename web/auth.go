@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // post registers a handler for POST requests, and protects it against cross-site request forgery.
@@ -135,7 +136,7 @@ func (h *Handler) loginForm(w http.ResponseWriter, r *http.Request) {
 // login validates a token and opens a session.
 func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	if h.cfg.Gate == nil || !h.cfg.Gate.Login() {
-		plain(w, http.StatusForbidden, "login is not enabled")
+		httpserver.Plain(w, http.StatusForbidden, "login is not enabled")
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
@@ -164,7 +165,7 @@ func (h *Handler) openSession(w http.ResponseWriter, r *http.Request, token, nex
 	http.SetCookie(w, h.cookie(r, session))
 	if strings.HasPrefix(next, "/proxy/") { // the content policy stops a form's redirects at the proxy's origin
 		w.Header().Set("Refresh", "0; url="+next)
-		plain(w, http.StatusOK, "logged in")
+		httpserver.Plain(w, http.StatusOK, "logged in")
 		return nil
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)

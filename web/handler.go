@@ -101,13 +101,15 @@ func New(cfg Config) *Handler {
 }
 
 func (h *Handler) registerPublic() {
-	h.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { plain(w, http.StatusOK, "ok") })
+	h.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
+		httpserver.Plain(w, http.StatusOK, "ok")
+	})
 	h.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if why := h.cfg.Source.Unready(); why != "" {
-			plain(w, http.StatusServiceUnavailable, why)
+			httpserver.Plain(w, http.StatusServiceUnavailable, why)
 			return
 		}
-		plain(w, http.StatusOK, "ready")
+		httpserver.Plain(w, http.StatusOK, "ready")
 	})
 	h.mux.Handle("GET /static/{name}", h.static)
 	h.mux.HandleFunc("GET /login", h.loginForm)
@@ -289,12 +291,10 @@ func statusOf(err error) int {
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	limit.SetRetryAfter(w.Header(), err)
 	if !strings.HasPrefix(r.URL.Path, "/v1/") {
-		plain(w, statusOf(err), err.Error())
+		httpserver.Plain(w, statusOf(err), err.Error())
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(statusOf(err))
 	_ = api.WriteError(w, api.CodeOf(err), err.Error()) // the client has gone
 }
-
-func plain(w http.ResponseWriter, code int, text string) { httpserver.Plain(w, code, text) }

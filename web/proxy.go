@@ -130,7 +130,7 @@ func (h *Handler) IsolatedProxy() http.Handler {
 		case acceptsHTML(r) && !h.fromIsolatedWindow(r):
 			h.isolateWindow(w, r)
 		case leavesDirectory(r.URL): // mux would redirect
-			plain(w, http.StatusBadRequest, "the path must not contain ..")
+			httpserver.Plain(w, http.StatusBadRequest, "the path must not contain ..")
 		default:
 			mux.ServeHTTP(w, r)
 		}
@@ -189,7 +189,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 			ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 				httpserver.Harden(w.Header())
 				problem := fmt.Sprintf("cannot load the UI of application %s: %v", r.PathValue("id"), err)
-				plain(w, http.StatusBadGateway, problem)
+				httpserver.Plain(w, http.StatusBadGateway, problem)
 			},
 		}).ServeHTTP(finalOnly{w}, r.WithContext(ctx))
 		return nil
@@ -209,7 +209,7 @@ func (h *Handler) redirectToApplication(w http.ResponseWriter, r *http.Request) 
 		return false
 	}
 	if leavesDirectory(r.URL) {
-		plain(w, http.StatusBadRequest, "the path must not contain ..")
+		httpserver.Plain(w, http.StatusBadRequest, "the path must not contain ..")
 		return true
 	}
 	to := &url.URL{RawQuery: r.URL.RawQuery}

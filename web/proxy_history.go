@@ -40,7 +40,7 @@ func showWaiting(w http.ResponseWriter, r *http.Request, why WaitingError) {
 	w.Header().Set("Retry-After", "1")
 	w.Header().Set("Cache-Control", "no-store")
 	if !wantsPage(r) {
-		plain(w, http.StatusServiceUnavailable, why.Error())
+		httpserver.Plain(w, http.StatusServiceUnavailable, why.Error())
 		return
 	}
 	w.Header().Set("Refresh", "1")

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/web/httpserver"
 )
 
 // A job can read and set this host's cookies from another port, such as that of a Spark UI. It could therefore put the
@@ -186,7 +187,7 @@ func (h *Handler) pollTerminalSignIn(w http.ResponseWriter, r *http.Request) err
 	case done:
 		sendToTerminal(w, login)
 	default:
-		plain(w, http.StatusAccepted, "waiting for the sign-in")
+		httpserver.Plain(w, http.StatusAccepted, "waiting for the sign-in")
 	}
 	return nil
 }
