@@ -367,7 +367,7 @@ func (t *tx) runDue(old *model.NamedJob, p *replogv1.RunSchedule) (Result, error
 	if skip != nil {
 		entry.Cause, entry.Reason = cause, reason
 		t.recordNoRun(j, entry)
-		return Result{}, nil
+		return Result{}, nil //nolint:nilerr // a skipped run is recorded, and does not reject the command
 	}
 	res, err := t.startRun(j.Key, p)
 	if err != nil {

@@ -21,7 +21,8 @@ const (
 
 	// A query has stalled once its batch has taken stallFactor times its usual duration, and at least MinStall.
 	stallFactor = 10
-	MinStall    = 10 * time.Minute
+	// MinStall is the shortest batch that counts as a stall.
+	MinStall = 10 * time.Minute
 )
 
 // streamEntry is an element of streamsFile. It has times and not ages, so that a driver whose whole JVM hangs in a
