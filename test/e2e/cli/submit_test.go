@@ -122,7 +122,7 @@ func TestSubmit_ArraySurvivesBadWorker(t *testing.T) {
 func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 2})
 	r := c.Run(t, "submit", "--wait", "--completions", "4", "--retries", "1", "--", "sh", "-c", "[ $HEARTH_JOB_INDEX != 2 ] || exit 7")
-	app := r.WantCode(t, 7).WantStderr(t, "1 of 4 indexes failed; it was index 2 (executor 2):").App(t)
+	app := r.WantCode(t, 7).WantStderr(t, "1 of 4 indexes failed; it was index 2 (executor 4):").App(t)
 	e2e.Eventually(t, e2e.SettleWithin, "hearth job show lists the failed index", func() string {
 		if out := c.Run(t, "job", "show", string(app)).Stdout; !strings.Contains(out, "failed      1 of 4: index 2\n") ||
 			!strings.Contains(out, "completed   3 of 4\n") {
