@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -59,8 +60,14 @@ func (b *sqlBench) run(t *testing.T, argv ...string) sqlRun {
 	p := e2e.StartLogged(t, "client", env, append([]string{"sh", "-c", `cd; exec "$@" >"$0"`, out}, argv...)...)
 	p.Succeed(t)
 	seconds := time.Since(began).Seconds()
-	return sqlRun{e2e.ReadText(t, out), seconds, float64(p.Cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss) / 1024}
+	return sqlRun{stdout: e2e.ReadText(t, out), seconds: seconds}
 }
+
+// peakMemory runs a command, and writes its peak RSS in KiB to a file. A direct child of the test would report the
+// test's own peak, which it inherits.
+const peakMemory = `import resource, subprocess, sys
+subprocess.run(sys.argv[2:], check=True)
+open(sys.argv[1], "w").write(str(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss))`
 
 func (b *sqlBench) onStandalone(program string, args ...string) []string {
 	return append([]string{
@@ -99,7 +106,16 @@ func (b *sqlBench) measureCSV(t *testing.T) {
 		}
 		return run
 	}
-	hearth := func(rows int) sqlRun { return export(rows, e2e.Binary, "sql", "-o", "csv") }
+	hearth := func(rows int) sqlRun {
+		peak := filepath.Join(t.TempDir(), "peak")
+		run := export(rows, "python3", "-c", peakMemory, peak, e2e.Binary, "sql", "-o", "csv")
+		kib, err := strconv.ParseFloat(e2e.ReadText(t, peak), 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		run.mib = kib / 1024
+		return run
+	}
 	beeline := func(rows int) sqlRun {
 		return export(rows, b.spark.Home+"/bin/beeline", "-u", "jdbc:hive2://127.0.0.1:"+port, "--silent=true", "--outputformat=csv2", "--incremental=true")
 	}
