@@ -13,10 +13,13 @@ import (
 // runTask runs a task to completion.
 func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture) {
 	res = wire.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
-	dir, err := taskDirectory(x.cfg.WorkDir, &t.spec)
+	spec := t.spec
+	command, _ := model.Command{Env: spec.Env, Dir: spec.Dir}.WithStoredDir() // `hearth run` may be an old client
+	spec.Env, spec.Dir = command.Env, command.Dir
+	dir, err := taskDirectory(x.cfg.WorkDir, &spec)
 	if err != nil {
 		res.Outcome, res.Error = wire.TaskNotRun, err.Error()
-		if t.spec.Dir != "" {
+		if spec.Dir != "" {
 			res.ErrorCode = wire.TaskNoDirectory
 		}
 		return res, output
@@ -26,7 +29,7 @@ func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture
 		t.tarball = &capture{path: filepath.Join(x.cfg.WorkDir, outputDir, attemptName(&t.spec)+".tar")}
 		returnFiles(t.tarball, dir, t.spec.Return, &res)
 	}
-	if t.spec.Dir == "" {
+	if spec.Dir == "" {
 		if err := removeTree(dir); err != nil {
 			x.logger.Warn("failed to remove task directory", "task", t.spec.ID, "err", err)
 		}
