@@ -181,7 +181,7 @@ func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
 // keepaliveStep returns the commands in a section of the guide to keepalive.
 func keepaliveStep(t *testing.T, heading string) string {
 	t.Helper()
-	return e2e.DocBlocks(t, e2e.RepoPath("docs/users/integrations/spark-connect.md"), "## "+heading, "sh")[0]
+	return e2e.DocBlocks(t, e2e.RepoPath("examples/keepalive/README.md"), "## "+heading, "sh")[0]
 }
 
 // gatedSQL returns a query whose only task creates a file and waits for the file "open". It has one row, with n = 7.

@@ -33,7 +33,7 @@ open("result.txt", "w").close()
 func TestSparkTools_KerberosKafka(t *testing.T) {
 	const section = "Connect to Kafka or a database"
 	g := newRealmGuide(t, "4.1.4")
-	g.page = e2e.RepoPath("examples/kerberos-kafka/README.md")
+	g.page = e2e.RepoPath("examples/kerberos/README.md")
 	g.mirrorMaven(t)
 	g.startKafka(t, kerberizedKafka)
 	g.client.write(t, "/home/ann/topic.py", g.block(t, section, "python"))

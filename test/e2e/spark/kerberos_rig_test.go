@@ -107,14 +107,14 @@ func newRealmGuide(t *testing.T, sparkVersion string) *guide {
 func newKerberosGuide(t *testing.T, s e2e.SparkInstall) (ann, bob *guide) {
 	t.Helper()
 	g := newRealmGuide(t, s.Version)
-	storage := e2e.RepoPath("docs/users/storage.md")
+	recipe := e2e.RepoPath("examples/hive/README.md")
 	for _, h := range append(g.others(nil), g.client) {
 		h.shell(t, "root", "mkdir -p /etc/hadoop/conf")
 		for name, text := range kerberizedSites() {
 			h.write(t, "/etc/hadoop/conf/"+name, text)
 		}
 		if h != g.client {
-			e2e.NewGuide(storage).Run(t, h.as("root"), "", e2e.DocBlocks(t, storage, "## Configure the workers", "sh")[0])
+			e2e.NewGuide(recipe).Run(t, h.as("root"), "", e2e.DocBlocks(t, recipe, "## Configure the workers", "sh")[0])
 		}
 	}
 	g.startKerberizedHadoop(t)

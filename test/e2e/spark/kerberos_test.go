@@ -109,16 +109,17 @@ print(*[file.getPath().getName()[:10] for file in fs.listStatus(hadoop.fs.Path(u
 func TestSparkTools_Kerberos(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		ann, bob := newKerberosGuide(t, s)
+		recipes := ann.rig.page("examples/kerberos/README.md")
 		t.Run("guide", func(t *testing.T) {
 			const job = "Submit a job with a keytab"
 			ann.client.write(t, "/home/ann/orders.py", ann.block(t, job, "python"))
 			ann.wantShownOutput(t, job)
-			wantMatches(t, ann.run(t, ann.block(t, "Store a keytab for a schedule", "sh")+"hearth schedule run --follow count").Succeed(t), `(?m)^100$`)
+			wantMatches(t, ann.run(t, recipes.block(t, "Store a keytab for a schedule", "sh")+"hearth schedule run --follow count").Succeed(t), `(?m)^100$`)
 		})
 		const setUp = "export PATH=$PATH:/opt/spark/bin HADOOP_CONF_DIR=/etc/hadoop/conf\n"
 		t.Run("client", func(t *testing.T) {
 			ann.client.write(t, "/home/ann/files.py", kerberosFiles)
-			wantMatches(t, ann.run(t, setUp+ann.block(t, "Use client mode", "sh")).Succeed(t), "100 rows of etl")
+			wantMatches(t, ann.run(t, setUp+recipes.block(t, "Use client mode", "sh")).Succeed(t), "100 rows of etl")
 			wantMatches(t, ann.run(t, setUp+"kinit -kt etl.keytab etl; trap kdestroy EXIT; spark-submit --properties-file spark.conf files.py").Succeed(t),
 				"7 lines of etl")
 		})

@@ -61,7 +61,7 @@ func (g *guide) buildGuideJars(t *testing.T) {
 	build("fat.jar", pom)
 	build("signed.jar", without("filters"))
 	build("unmerged.jar", without("transformers"))
-	build("shaded.jar", strings.Replace(pom, "<configuration>", "<configuration>"+g.block(t, shade, "xml"), 1))
+	build("shaded.jar", strings.Replace(pom, "<configuration>", "<configuration>"+example.block(t, shade, "xml"), 1))
 }
 
 // scalaPrograms has a program that works, and two whose executors cannot use a value of the driver.
@@ -91,7 +91,7 @@ func TestSparkDeployment_ScalaJavaGuide(t *testing.T) {
 	r.operate(t, "settings", "set", "spark.cores.max=1", "spark.ui.enabled=false", "spark.task.maxFailures=1",
 		"spark.hearth.driver.require=host=host1", "spark.executorEnv.HEARTH_REQUIRE=host=host2",
 		"spark.driver.defaultJavaOptions="+e2e.QuickJVM, "spark.executor.defaultJavaOptions="+e2e.QuickJVM)
-	g := r.page("docs/users/scala-java.md")
+	g, example := r.page("docs/users/scala-java.md"), r.page("examples/maven/README.md")
 	g.buildGuideJars(t)
 	r.client.shell(t, ann, "mkdir target; cp "+r.shared+"/*.jar target")
 	e2e.RunTool(t, "", "sh", "-c", "rm "+r.shared+"/*.jar") // the workers get only what is uploaded
@@ -113,10 +113,10 @@ func TestSparkDeployment_ScalaJavaGuide(t *testing.T) {
 	})
 	t.Run("configuration", func(t *testing.T) {
 		const heading = "Change the configuration and the logging"
-		files := e2e.DocBlocks(t, g.page, "## "+heading, "properties")
+		files := e2e.DocBlocks(t, example.page, "## "+heading, "properties")
 		r.client.write(t, "/home/ann/prod.conf", files[0])
 		r.client.write(t, "/home/ann/log4j2.properties", files[1])
-		run(t, g.block(t, heading, "sh"), 0, g.block(t, heading, "text"), "DEBUG Sales: using production")
+		run(t, example.block(t, heading, "sh"), 0, example.block(t, heading, "text"), "DEBUG Sales: using production")
 	})
 	t.Run("Guava", func(t *testing.T) {
 		const advice = `library versions conflict; shade .*userClassPathFirst.*NoSuchMethodError`
@@ -125,7 +125,7 @@ func TestSparkDeployment_ScalaJavaGuide(t *testing.T) {
 		run(t, fatJar+"--files prod.conf#application.conf target/shaded.jar guava task reference source", 0,
 			"guava: old{}", "task: old{}production", "reference: TLS", "source: id INT")
 		first := strings.NewReplacer("Sales", "FatJar --files prod.conf#application.conf", "sales.jar", "fat.jar guava task")
-		run(t, first.Replace(g.block(t, "Shade a library that conflicts with Spark's", "sh")), 0, "guava: old{}", "task: old{}development")
+		run(t, first.Replace(example.block(t, "Shade a library that conflicts with Spark's", "sh")), 0, "guava: old{}", "task: old{}development")
 	})
 	t.Run("Spring Boot", func(t *testing.T) { // with the Shade plugin, it is sales.jar
 		run(t, submit+"--class com.example.Sales target/boot.jar", 2, `cannot load com.example.Sales from a Spring Boot jar.*Shade plugin`)

@@ -118,7 +118,7 @@ kafka-console-consumer.sh() { %[1]s org.apache.kafka.tools.consumer.ConsoleConsu
 }
 
 func TestSparkTools_Kafka(t *testing.T) {
-	g := newInstalledGuide(t, "docs/users/streaming.md", "4.1.4")
+	g := newInstalledGuide(t, "examples/kafka/README.md", "4.1.4")
 	g.mirrorMaven(t)
 	g.startKafka(t, kafkaProperties)
 	g.run(t, g.block(t, "Send some test messages", "sh")).Succeed(t)
@@ -158,7 +158,7 @@ func (r *rig) startHadoop(t *testing.T) {
 // Ann's job saves a table, and another user's notebook reads it.
 func TestSparkTools_HiveAndHDFS(t *testing.T) {
 	const configure, job = "Configure the workers", "Save a table from a job"
-	g := newInstalledGuide(t, "docs/users/storage.md", "4.3.0") // which has the Hadoop release of tools/install-yarn.sh
+	g := newInstalledGuide(t, "examples/hive/README.md", "4.3.0") // which has the Hadoop release of tools/install-yarn.sh
 	g.startHadoop(t)
 	for _, h := range g.hosts {
 		h.shell(t, "root", "mkdir -p /etc/hadoop/conf")
@@ -168,7 +168,6 @@ func TestSparkTools_HiveAndHDFS(t *testing.T) {
 	}
 	g.awaitHealthy(t)
 	g.asOperator(t, g.block(t, "Make Hive the default catalog", "sh"))
-	g.page = e2e.RepoPath("examples/hive/README.md")
 	g.client.write(t, "/home/ann/save_orders.py", g.block(t, job, "python"))
 	g.wantShownOutput(t, job)
 	wantMatches(t, g.webHDFS(t, "GET", "/warehouse/shop.db/orders?op=LISTSTATUS"), `"owner":"ann","pathSuffix":"part-`)
