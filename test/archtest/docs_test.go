@@ -105,7 +105,7 @@ func TestDocs_LinksToTheSiteResolve(t *testing.T) {
 // finds the headings that are written as "## Title" or passed directly to a common helper, and accepts them on any page.
 func TestDocs_HeadingsNamedInTestsExist(t *testing.T) {
 	var headings []string
-	for _, page := range slices.Concat(docPages(), glob("README.md"), glob("examples/*/README.md")) {
+	for _, page := range slices.Concat(docPages(), glob("README.md"), glob("deploy/README.md"), glob("examples/*/README.md")) {
 		for _, m := range headingLine.FindAllStringSubmatch(readText(t, page), -1) {
 			headings = append(headings, m[1])
 		}

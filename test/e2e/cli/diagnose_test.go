@@ -22,7 +22,11 @@ import (
 // runDiagnoseSection runs the shell blocks of one section of the runbook in dir.
 func runDiagnoseSection(t *testing.T, c *e2e.Cluster, dir, heading string, env ...string) e2e.Result {
 	t.Helper()
-	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/operators/diagnose.md"), heading, "sh")
+	return runDiagnoseSteps(t, c, dir, e2e.DocBlocks(t, e2e.RepoPath("docs/operators/diagnose.md"), heading, "sh"), env...)
+}
+
+func runDiagnoseSteps(t *testing.T, c *e2e.Cluster, dir string, steps []string, env ...string) e2e.Result {
+	t.Helper()
 	script := "set -euo pipefail\nPATH=" + filepath.Dir(e2e.Binary) + ":$PATH\n" + strings.Join(steps, "")
 	script = strings.ReplaceAll(script, "seconds=30", "seconds=1")
 	return e2e.StartWith(t, dir, "bash", c.Env(c.MasterList, env...), "", "-c", script).Wait(t)
@@ -36,7 +40,8 @@ func TestRunbook_Diagnose(t *testing.T) {
 
 	t.Run("profiles", func(t *testing.T) {
 		master, worker := c.Masters[0], c.Workers[0]
-		runDiagnoseSection(t, c, dir, "## Profile a daemon", "MASTER="+master.HTTP, "WORKER="+worker.ID,
+		steps := e2e.DocBlocks(t, e2e.RepoPath("deploy/README.md"), "## Profiling a daemon", "sh")
+		runDiagnoseSteps(t, c, dir, steps, "MASTER="+master.HTTP, "WORKER="+worker.ID,
 			config.EnvTokenFile+"="+filepath.Join(localcluster.TLSDir(c.Dir, "client"), "token")).WantCode(t, 0)
 		const gzip = "\x1f\x8b"
 		for name, want := range map[string]string{"master-cpu.pprof": gzip, "worker-heap.pprof": gzip, "master-stacks.txt": "goroutine "} {
