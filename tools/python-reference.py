@@ -17,10 +17,19 @@ package = griffe.load("hearth_spark", search_paths=["python/src"], docstring_par
 errors = [name for name in package.exports if name not in OBJECTS]
 config = {**griffe2md.default_config, "summary": False, "show_if_no_docstring": False}
 
+
+def without_parameters_of_submit(text):
+    """Drops the operator's parameters that mean the same in submit, to which its docstring refers."""
+    same = "args|module|chdir|project|include|exclude|requirements|python|packages|secrets|conf"
+    return re.sub(rf"(?m)^- \*\*({same})\*\* .*\n(  .*\n)*", "", text)
+
+
 print(HEAD)
 for name in [*OBJECTS, *errors, "airflow"]:
     text = griffe2md.render_object_docs(package[name], config, format_md=True)
     # griffe2md links every type to an anchor, but writes no anchors.
     text = re.sub(r"\[([^\[\]]+)\]\(#[^)]*\)", r"\1", text)
     text = re.sub(r"<details.*\n<summary>(.*)</summary>", r"**\1:**", text)
+    if name == "airflow":
+        text = without_parameters_of_submit(text)
     print(text.replace("\n</details>\n", ""))

@@ -49,25 +49,29 @@ func reference() string {
 	flags := divideFlags(root, common.Flags())
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other commands"}) {
 		fmt.Fprintf(&b, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
-		asTable := group.Title == operatorsGroup || group.ID == ""
-		if asTable {
-			b.WriteString("\n| Command | Purpose | Flags |\n| --- | --- | --- |\n")
-		}
+		var rows, sections strings.Builder
 		for _, cmd := range runnableCommands(root, group.ID) {
-			if asTable {
-				writeRow(&b, cmd, common.Flags())
+			if hasSection(group, cmd) {
+				writeCommand(&sections, cmd, flags[cmd])
 			} else {
-				writeCommand(&b, cmd, flags[cmd])
+				writeRow(&rows, cmd, common.Flags())
 			}
 		}
+		if rows.Len() > 0 {
+			b.WriteString("\n| Command | Purpose | Flags |\n| --- | --- | --- |\n")
+		}
+		b.WriteString(rows.String() + sections.String())
 	}
 	settings, _, _ := root.Find([]string{"settings", "set"})
 	fmt.Fprintf(&b, "\n## Cluster settings\n\n```text\n%s\n```\n", settings.Long)
 	return b.String()
 }
 
-// operatorsGroup is the title of the commands that get only a row in a table.
-const operatorsGroup = "Run a cluster:"
+// hasSection reports whether the reference describes the flags of cmd. Other commands get only a row in a table.
+func hasSection(group *cobra.Group, cmd *cobra.Command) bool {
+	path := cmd.CommandPath()
+	return group.Title == "Everyday commands:" || path == "hearth schedule run" || path == "hearth wait"
+}
 
 // runnableCommands returns the commands of a group and their subcommands, without those that only hold subcommands.
 func runnableCommands(root *cobra.Command, group string) []*cobra.Command {
@@ -123,8 +127,10 @@ func divideFlags(root *cobra.Command, common *pflag.FlagSet) map[*cobra.Command]
 	flags := map[*cobra.Command]*referenceFlags{}
 	var commands []*cobra.Command
 	for _, group := range root.Groups() {
-		if group.Title != operatorsGroup {
-			commands = append(commands, runnableCommands(root, group.ID)...)
+		for _, cmd := range runnableCommands(root, group.ID) {
+			if hasSection(group, cmd) {
+				commands = append(commands, cmd)
+			}
 		}
 	}
 	for _, cmd := range commands {

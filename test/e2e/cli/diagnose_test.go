@@ -84,7 +84,8 @@ func TestRunbook_Diagnose(t *testing.T) {
 			"application terminated: .* app=" + app + " state=FAILED exit_code=7 reason=",
 		}
 		e2e.Eventually(t, e2e.SettleWithin, "the leader logs both terminations", func() string {
-			r := runDiagnoseSection(t, c, c.Dir, "## Find out why something terminated", "ID="+app)
+			steps := e2e.DocBlocks(t, e2e.RepoPath("deploy/README.md"), "## Finding out why a process terminated", "sh")
+			r := runDiagnoseSteps(t, c, c.Dir, steps, "ID="+app)
 			if !regexp.MustCompile("(?s)" + strings.Join(want, ".*")).MatchString(r.Stdout) {
 				return r.Stdout + r.Stderr
 			}

@@ -31,7 +31,8 @@ names what made it slow, such as skew or many small files.
 ` + jobwatch.ArgumentHelp + ` For a schedule, it explains the latest due time and the next run.
 
 For scripts, -o json gives each reason a code and its numbers as separate fields.
-docs/reference/scheduling.md and docs/users/troubleshooting.md list the codes.`,
+The codes are in docs/internals/scheduling-rules.md and
+docs/users/troubleshooting.md.`,
 		Example: "  hearth why etl.py\n  hearth why driver-20261130061500-0003 -o json",
 		Args:    cobra.ExactArgs(1),
 	}

@@ -48,7 +48,7 @@ func TestWhy_EveryCodeIsDocumented(t *testing.T) {
 		}
 		return string(data)
 	}
-	docs := read("docs/reference/scheduling.md") + read("docs/users/troubleshooting.md")
+	docs := read("docs/internals/scheduling-rules.md") + read("docs/users/troubleshooting.md")
 	codes := regexp.MustCompile(`WhyCode = "(\w+)"`).FindAllStringSubmatch(read("api/why.go")+read("api/slowrun/causes.go")+
 		read("cmd/internal/cli/job/schedule_why.go")+read("cmd/internal/cli/job/why_slow.go"), -1)
 	if len(codes) < 30 {
@@ -56,7 +56,7 @@ func TestWhy_EveryCodeIsDocumented(t *testing.T) {
 	}
 	for _, code := range codes {
 		if !strings.Contains(docs, "\n| `"+code[1]+"` |") {
-			t.Errorf("no table in docs/reference/scheduling.md or docs/users/troubleshooting.md has a row for %s", code[1])
+			t.Errorf("no table in docs/internals/scheduling-rules.md or docs/users/troubleshooting.md has a row for %s", code[1])
 		}
 	}
 }
