@@ -49,14 +49,17 @@ type workingDay struct {
 	receiver  *e2e.LoggedProcess
 	stream    *clicks
 	notebooks map[string]*e2e.LoggedProcess
+	dashboard *e2e.LoggedProcess
 	due       []time.Time // of both schedules
+	outages   []outage
 	// The drain has a deadline, so it may kill tasks and the stream's driver between these times.
 	drainBegan, drainEnded time.Time
 }
 
 // Ann and Bob edit projects in notebooks, Ann's backfill fills the cluster, and a service account has a stream and two
-// schedules, of a jar and of a chain of two SQL files. Each due time meets one event: an update of the hosts'
-// libraries, a failover, a drain and an upgrade. Only the drain may destroy anything.
+// schedules, of a jar and of a chain of two SQL files. A last step joins both in a lasting directory, which a dashboard
+// reads. Each due time meets one event: an update of the hosts' libraries, a failover, a drain and an upgrade. Only the
+// drain may destroy anything.
 func TestSparkDeployment_WorkingDay(t *testing.T) {
 	newer := os.Getenv(newerVariable)
 	if newer == "" {
@@ -81,6 +84,8 @@ func TestSparkDeployment_WorkingDay(t *testing.T) {
 		d.checkBackfill(t)
 		d.checkKilledTasks(t)
 		d.checkSchedules(t)
+		d.checkBooks(t)
+		d.checkDashboard(t)
 		d.stream.addClicks(t)
 		d.stream.awaitCounts(t)
 		d.checkStreamKeptAnExecutor(t)
@@ -110,7 +115,7 @@ func newWorkingDay(t *testing.T, s e2e.SparkInstall) *workingDay {
 	d.logIn(t)
 	// The only settings. Two real cores must start the JVMs of 24, and cannot afford the optimizing compiler.
 	d.operate(t, "settings", "set", "spark.driver.defaultJavaOptions="+e2e.QuickJIT, "spark.executor.defaultJavaOptions="+e2e.QuickJIT)
-	for _, user := range []string{ann, bob, serviceAccount} {
+	for _, user := range []string{ann, bob, serviceAccount, dashboardAccount} {
 		d.operate(t, "user", "add", user)
 		d.client.shell(t, "root", fmt.Sprintf("id %s || useradd -m -U %[1]s; install -m 600 -o %[1]s ~admin/%[1]s.login ~%[1]s", user))
 		d.client.shell(t, user, "hearth login "+user+".login")
@@ -151,6 +156,7 @@ func (d *workingDay) startWork(t *testing.T) {
 		d.notebooks[user] = e2e.StartLogged(t, user+"'s notebook", nil, append(d.client.as(user), "bash", "-euc", script)...)
 		d.notebooks[user].AwaitLog(t, "edit 1 gives")
 	}
+	d.startDashboard(t)
 
 	var minutes []string
 	for n := range 4 {
@@ -161,7 +167,9 @@ func (d *workingDay) startWork(t *testing.T) {
 	d.client.shell(t, serviceAccount, fmt.Sprintf(`%s --name sales %ssales.sql --hivevar log=%s/sales.log
 hearth spark submit --name report --after sales --notify oncall %[2]sreport.sql --hivevar sales=%[3]s/sales.log --hivevar log=%[3]s/report.log
 printf '%%s\n' log=%[3]s/invoices.log fail=%d invoices=100 >invoices.properties
-%[1]s --name invoices --files invoices.properties --class Invoices %[5]s`, schedule, d.scripts, d.shared, d.due[0].Unix(), d.invoices))
+%[1]s --name invoices --files invoices.properties --class Invoices %[5]s
+hearth spark submit --name close --after report --after invoices --notify oncall --chdir %[6]s %[2]sclose.py %[3]s/{report,invoices}.log`,
+		schedule, d.scripts, d.shared, d.due[0].Unix(), d.invoices, d.books()))
 }
 
 // allocatedCores sums the cores of the jobs' drivers and executors.
@@ -208,9 +216,10 @@ func (d *workingDay) startDaemons(t *testing.T, h *rigHost) string {
 }
 
 func (d *workingDay) killLeader(t *testing.T) {
-	leader := d.installedLeader(t, nil)
+	leader, began := d.installedLeader(t, nil), time.Now()
 	leader.shell(t, "root", signalMaster("KILL"))
 	d.installedLeader(t, leader)
+	d.endOutage(began)
 	<-time.After(time.Minute)
 	d.startDaemons(t, leader)
 	d.awaitHealthy(t)
@@ -226,6 +235,7 @@ func (d *workingDay) drainAndReturn(t *testing.T) {
 	<-time.After(2 * time.Minute)
 	d.awaitWorker(t, h, model.WorkerDrained)
 	d.drainEnded = time.Now()
+	d.endOutage(d.drainBegan)
 	h.shell(t, "root", "hearth worker stop --data-dir /var/lib/hearth-worker")
 	d.startDaemons(t, h)
 	d.operate(t, "worker", "undrain", h.name)
@@ -233,6 +243,7 @@ func (d *workingDay) drainAndReturn(t *testing.T) {
 }
 
 func (d *workingDay) upgrade(t *testing.T, newer string) {
+	defer d.endOutage(time.Now())
 	newer = d.share(t, newer)
 	for _, h := range d.hosts {
 		h.shell(t, "root", "install "+newer+" /usr/bin/hearth.new; mv /usr/bin/hearth{.new,}\n"+signalMaster("TERM"))
@@ -407,7 +418,8 @@ func (d *workingDay) checkWaits(t *testing.T) {
 	}
 }
 
-// checkNotices wants the one planned failure and its recovery, and nothing about the day's events.
+// checkNotices wants the one planned failure and its recovery, and nothing about the day's events. The join that the
+// failure has stopped has the same webhook, which hears of one cause only once.
 func (d *workingDay) checkNotices(t *testing.T) {
 	d.receiver.AwaitLog(t, `"recovered"`)
 	var got []string

@@ -1,0 +1,34 @@
+"""Queries the directory CLOSED as a BI tool would, on a new connection each time, until it is told of the EVENING.
+
+Each refresh prints its Unix time, and either the number of closed due times and of their sums, or its error.
+
+usage: dashboard.py URL CLOSED EVENING
+"""
+
+import os
+import sys
+import time
+
+import sqlalchemy
+
+url, closed, evening = sys.argv[1:]
+engine = sqlalchemy.create_engine(url, poolclass=sqlalchemy.pool.NullPool)
+
+
+def refresh():
+    with engine.connect() as connection:
+        connection.exec_driver_sql(f"CREATE TEMPORARY VIEW closed (sums INT) USING csv OPTIONS (path '{closed}')")
+        days, sums = connection.exec_driver_sql("SELECT count(*), coalesce(sum(sums), 0) FROM closed").one()
+        return f"shows {days} {sums}"
+
+
+while True:
+    is_last = os.path.exists(evening)
+    try:
+        result = refresh()
+    except Exception as error:  # the test decides whether an event explains it
+        result = f"fails: {error!r}"
+    print("refresh", int(time.time()), result, flush=True)
+    if is_last:
+        break
+    time.sleep(30)
