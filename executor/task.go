@@ -14,7 +14,8 @@ import (
 func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture) {
 	res = wire.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
 	spec := t.spec
-	command, _ := model.Command{Env: spec.Env, Dir: spec.Dir}.WithStoredDir() // `hearth run` may be an old client
+	// During a rolling upgrade, `hearth run` may be an old client. Its files would be deleted with a new directory.
+	command, _ := model.Command{Env: spec.Env, Dir: spec.Dir}.WithStoredDir()
 	spec.Env, spec.Dir = command.Env, command.Dir
 	dir, err := taskDirectory(x.cfg.WorkDir, &spec)
 	if err != nil {

@@ -62,6 +62,11 @@ func TestTask_Results(t *testing.T) {
 			wire.TaskResult{Outcome: wire.TaskDone, Stdout: []byte(elsewhere + "\n"), StdoutBytes: int64(len(elsewhere) + 1)},
 		},
 		{
+			"the directory of an old client is kept",
+			wire.ExecTask{Argv: []string{"sh", "-c", "pwd; echo kept > kept"}, Env: []string{"HEARTH_TRY_DIR=" + elsewhere}},
+			wire.TaskResult{Outcome: wire.TaskDone, Stdout: []byte(elsewhere + "\n"), StdoutBytes: int64(len(elsewhere) + 1)},
+		},
+		{
 			"missing directory",
 			wire.ExecTask{Argv: []string{"true"}, Dir: missing},
 			wire.TaskResult{
