@@ -331,8 +331,8 @@ func schedulerKeys(c *MasterConfig) []key {
 		},
 		{
 			section: "scheduler", name: "singleton_lease",
-			usage: "time without a heartbeat until a worker's singletons are stopped and replaced; raise it if " +
-				"hosts stall for that long",
+			usage: "time without a heartbeat until a worker's singletons are replaced; they get SIGTERM after half " +
+				"of it, so raise it if hosts stall for that long",
 			value: durationValue(&c.Scheduler.SingletonLease, minTimeout, maxTimeout),
 		},
 	}

@@ -52,7 +52,7 @@ type rule struct {
 	executor, driver, program string
 }
 
-// rules lists the specific before the general. docs/users/troubleshooting.md quotes the commonest causes.
+// rules lists the specific before the general.
 var rules = append(kerberosRules(), []rule{ //nolint:gochecknoglobals // a constant table
 	{
 		pattern: regexp.MustCompile(`Not enough memory to build and broadcast the table|` +
