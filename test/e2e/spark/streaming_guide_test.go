@@ -78,7 +78,7 @@ func TestSparkDeployment_StreamingGuideAndNightlyJob(t *testing.T) {
 		r.wantFailureNotice(t, receiver, due)
 
 		c.replaceAndKillLeader(t, first)
-		r.client.shell(t, ann, "echo correct | hearth secret set db; hearth schedule run nightly")
+		r.client.shell(t, ann, "echo correct | hearth secret set db; hearth schedule run nightly --for "+due.Format(time.DateOnly))
 		c.awaitCounts(t)
 		r.awaitNotice(t, receiver, model.EventRecovered)
 
