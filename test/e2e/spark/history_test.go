@@ -55,7 +55,9 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b := browser.New(t, r.access(t, ann).ServerCertificate(t, master.public+":8080"), chromedp.ProxyServer(r.tunnel(t, master)))
 		wantText := func(text string, want bool) {
 			t.Helper()
-			if page := browser.Eval[string](t, b, "document.body.innerText"); strings.Contains(page, text) != want {
+			// The style sheet capitalizes the first letter of a refusal, and innerText follows it.
+			page := browser.Eval[string](t, b, "document.body.innerText")
+			if strings.Contains(strings.ToLower(page), strings.ToLower(text)) != want {
 				t.Fatalf("the page has %q: got %t, want %t:\n%s", text, !want, want, page)
 			}
 		}
