@@ -120,6 +120,7 @@
 - name: Find the software that the host has
   ansible.builtin.shell: |
     for dir in /opt/spark-*/jars; do dirname "$dir"; done
+    ls /opt/spark-*/comet/*.jar
     /usr/local/bin/uv --version
     for name in {{ ([hearth_java_package, hearth_python] + _hearth_distribution.tools) | map('quote') | join(' ') }}; do
     {% if ansible_facts.os_family == 'Debian' %}

@@ -32,6 +32,15 @@
       changed_when: true
       when: not ansible_check_mode
 
+- name: Report the jar of Comet that --check leaves out
+  vars:
+    jar: /opt/spark-{{ item }}/comet/{{ hearth_comet_jar.name }}
+  ansible.builtin.debug:
+    msg: would copy {{ jar }}
+  loop: "{{ _hearth_comet_versions }}"
+  changed_when: true
+  when: ansible_check_mode and jar not in _hearth_software.stdout_lines
+
 - name: Install Comet
   ansible.builtin.copy:
     src: "{{ _hearth_cache }}/{{ hearth_comet_jar.name }}"
