@@ -75,12 +75,14 @@ def release_reader():
     open(pipe, "w").close()
 threading.Thread(target=release_reader).start()
 spark = SparkSession.builder.config("spark.metrics.conf", pipe).config("spark.sql.catalogImplementation", "in-memory").getOrCreate()
-start = time.time()
 hadoop = spark._jvm.org.apache.hadoop
 fs = hadoop.fs.Path(url).getFileSystem(spark._jsc.hadoopConfiguration())
+user, service = hadoop.security.UserGroupInformation.getCurrentUser(), hadoop.io.Text(fs.getCanonicalServiceName())
+# The driver needs this token to end the safe mode. On a busy host, it is much older than the session.
+issued = user.getCredentials().getToken(service).decodeIdentifier().getIssueDate() / 1000
 action = hadoop.hdfs.protocol.HdfsConstants.SafeModeAction
 fs.setSafeMode(action.SAFEMODE_ENTER)
-time.sleep(start + life - 10 - time.time())
+time.sleep(issued + life - 10 - time.time())
 fs.setSafeMode(action.SAFEMODE_LEAVE)
 time.sleep(12)
 release_reader()
