@@ -84,7 +84,7 @@ func (t *tx) checkUserRun(j *model.NamedJob, run userRun) error {
 		return nil
 	}
 	predecessors := t.steps(j, j.Schedule.Predecessors())
-	if err := model.CheckInput(j.Key.Name, predecessors, run.key, run.label, run.rerun); err != nil {
+	if err := model.CheckInput(j.Key.Name, predecessors, []model.DueKey{run.key}, run.label, run.rerun); err != nil {
 		r, text := rejectionOf(err)
 		return reject(r, "%s", text) // which trims the text
 	}

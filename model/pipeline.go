@@ -241,22 +241,28 @@ func (s *BackfillScope) Changes() (keys []DueKey, ok bool) {
 	return slices.Compact(keys), true
 }
 
-// CheckInput refuses to run a step for a due time for which a predecessor has not succeeded. label names that time as
-// the user would type it. A rerun may also repeat a time for which a predecessor has never run, as the first run did.
-// The error is a *RejectedError.
-func CheckInput(step string, predecessors []*NamedJob, key DueKey, label func(DueKey) string, rerun bool) error {
-	for _, before := range predecessors {
-		o := before.OutcomeOf(key)
-		excused := rerun && o.State == ""
-		if o.LacksInput() && !excused {
+// CheckInput refuses to run a step for a range of due times, if a predecessor has not succeeded for one of them. keys
+// are in ascending order, and label names one as the user would type it. A rerun may also repeat a time for which a
+// predecessor has never run, as the first run did. The error is a *RejectedError.
+func CheckInput(step string, predecessors []*NamedJob, keys []DueKey, label func(DueKey) string, rerun bool) error {
+	for _, key := range keys {
+		for _, before := range predecessors {
+			o := before.OutcomeOf(key)
+			if excused := rerun && o.State == ""; excused || !o.LacksInput() {
+				continue
+			}
 			first, missing := step, " --missing"
 			if before.Schedule.Record == nil { // below feature level 4
 				first, missing = before.Key.Name, ""
 			}
+			times := "--for " + label(key)
+			if len(keys) > 1 {
+				times = "--from " + label(keys[0]) + " --to " + label(keys[len(keys)-1])
+			}
 			text := fmt.Sprintf("%s runs after %s, which has not succeeded for %s (%s): "+
-				"add --only, or run the earlier steps too with `hearth schedule run %s --user %s --for %[3]s%[7]s`",
+				"add --only, or run the earlier steps too with `hearth schedule run %s --user %s %s%s`",
 				step, before.Key.Name, label(key), o.Describe(),
-				safetext.ShellWord(first, "NAME"), safetext.ShellWord(before.Key.Owner, "USER"), missing)
+				safetext.ShellWord(first, "NAME"), safetext.ShellWord(before.Key.Owner, "USER"), times, missing)
 			return RejectNoInput.Err(text)
 		}
 	}

@@ -164,13 +164,11 @@ func checkMissing(v *fsm.View, scope *model.BackfillScope, last model.DueKey, no
 // checkInput applies model.CheckInput to all due times of a request. The FSM checks each only when its run starts, and
 // below feature level 4 not at all.
 func checkInput(v *fsm.View, j *model.NamedJob, table recurring.Timetable, dues []recurring.Due, rerun bool) error {
-	predecessors := v.Predecessors(j)
-	for _, due := range dues {
-		if err := model.CheckInput(j.Key.Name, predecessors, due.Period.Key, table.Label, rerun); err != nil {
-			return err
-		}
+	keys := make([]model.DueKey, len(dues))
+	for i, due := range dues {
+		keys[i] = due.Period.Key
 	}
-	return nil
+	return model.CheckInput(j.Key.Name, v.Predecessors(j), keys, table.Label, rerun)
 }
 
 // placeRerun gives the rerun of a job its due time, if the job is the run of a schedule.

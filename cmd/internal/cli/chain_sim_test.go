@@ -40,6 +40,8 @@ func TestSimChain_FailureRepairAndBackfill(t *testing.T) {
 			`hearth schedule run transform --user \S+ --for 1999-12-21`)
 		s.match("schedule run check --for 1999-12-21", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-21.*it has failed")
 		s.match("schedule run check --for 1999-12-22", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-22")
+		s.match("schedule run check --from 1999-12-21 --to 1999-12-23", cmdutil.ExitRejected,
+			`hearth schedule run check --user \S+ --from 1999-12-21 --to 1999-12-23 --missing`)
 		s.match("schedule run check --for 1999-12-21 --only --wait", 0)
 		s.match("rerun check", cmdutil.ExitRejected, "transform, which has not succeeded for 1999-12-21.*--only")
 		s.match("schedule run check --wait", cmdutil.ExitRejected, "name a due time with --for, or add --only")
