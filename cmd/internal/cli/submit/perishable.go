@@ -18,8 +18,8 @@ import (
 var signedURL = regexp.MustCompile(`(?i)https?://[^\s?,]+\?[^\s,]*(sig|token|expires)`)
 
 // perishable returns warnings about the parts of a scheduled job that may work only today, or only on this machine.
-// envFlags are the values of --env.
-func perishable(job model.JobSpec, envFlags []string) (warnings []string) {
+// envFlags are the values of --env, and hasChdir says whether the user has passed --chdir.
+func perishable(job model.JobSpec, envFlags []string, hasChdir bool) (warnings []string) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	copied := slices.DeleteFunc(slices.Clone(envFlags), func(entry string) bool { return strings.Contains(entry, "=") })
 	properties := maps.Clone(job.SparkProperties)
@@ -28,9 +28,10 @@ func perishable(job model.JobSpec, envFlags []string) (warnings []string) {
 		warn("every run gets today's values of --env and of Spark properties; " +
 			"pass a credential that expires with --secret, which each run reads again")
 	}
-	if job.Command.Dir != "" && !job.SparkSubmit { // a Spark job has a directory only if its user has chosen one
+	choseDir := hasChdir || job.SparkSubmit // a Spark job has a directory only if its user has chosen one
+	if job.Command.Dir != "" && !choseDir {
 		warn("every run starts in %s on a worker, and that directory is not copied; "+
-			"to keep files with the schedule, use --file instead", job.Command.Dir)
+			"add --chdir . if it is on shared storage, or else send the files with --file", job.Command.Dir)
 	} else if files := unsentFiles(&job.ProcessSpec); len(files) > 0 {
 		flag := "--file"
 		if job.SparkSubmit {

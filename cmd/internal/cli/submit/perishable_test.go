@@ -30,9 +30,16 @@ func TestPerishable_NamesWhatWillBreak(t *testing.T) {
 		"signed URL":  {model.ProcessSpec{Command: command("etl", "https://s3.example.org/a?X-Amz-Signature=1")}, nil, "signature expires"},
 		"artifact":    {model.ProcessSpec{Artifacts: []model.Artifact{{URL: "https://example.org/latest"}}}, nil, "digest is fixed"},
 	} {
-		got := strings.Join(perishable(model.JobSpec{ProcessSpec: c.process}, c.envFlags), "\n")
+		got := strings.Join(perishable(model.JobSpec{ProcessSpec: c.process}, c.envFlags, false), "\n")
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestPerishable_AcceptsAChosenDirectory(t *testing.T) {
+	process := model.ProcessSpec{Command: model.Command{Dir: "/shared/shop"}}
+	if got := perishable(model.JobSpec{ProcessSpec: process}, nil, true); len(got) > 0 {
+		t.Errorf("got %q, want no warning", got)
 	}
 }
