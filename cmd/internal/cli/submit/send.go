@@ -117,7 +117,8 @@ func (f *WorkFlags) setSchedule(cmd *cobra.Command, s cmdutil.Streams, build bui
 	v := ScheduledView{ScheduleView: resp.Schedule, Updated: resp.Updated, ActiveRuns: resp.ActiveRuns}
 	settings, _ := c.Settings(ctx) // the schedule is set, so a failure only makes one warning less exact
 	warnings := attention.ScheduleWarnings(v.ScheduleView, job, settings.KillGraceMs, time.Now())
-	for _, warning := range append(perishable(job, f.Env, cmd.Flags().Changed("chdir")), warnings...) {
+	hasChdir := cmd.Flags().Lookup("chdir").Value.String() != ""
+	for _, warning := range append(perishable(job, f.Env, hasChdir), warnings...) {
 		cmdutil.Warnf(cmd, "%s", safetext.Line(warning))
 	}
 	notice := "" // the leader chooses a size only for each run
