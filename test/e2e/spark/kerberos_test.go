@@ -81,8 +81,10 @@ user, service = hadoop.security.UserGroupInformation.getCurrentUser(), hadoop.io
 # The driver needs this token to end the safe mode. On a busy host, it is much older than the session.
 issued = user.getCredentials().getToken(service).decodeIdentifier().getIssueDate() / 1000
 action = hadoop.hdfs.protocol.HdfsConstants.SafeModeAction
+outage = issued + life - 10 - time.time()
+assert outage > 0, "the session has started too late for an outage"
 fs.setSafeMode(action.SAFEMODE_ENTER)
-time.sleep(issued + life - 10 - time.time())
+time.sleep(outage)
 fs.setSafeMode(action.SAFEMODE_LEAVE)
 time.sleep(12)
 release_reader()

@@ -33,14 +33,18 @@ exec %s/bin/python %sdashboard.py "${url/TOKEN/$(jq -r .token %s.login)}" %s/clo
 
 // checkBooks wants one run of the join for each due time but the first, for which invoices has failed.
 func (d *workingDay) checkBooks(t *testing.T) {
-	e2e.StartLogged(t, "close", nil, append(d.client.as(serviceAccount), "hearth", "wait", "close")...).Succeed(t)
 	var want strings.Builder
 	for _, at := range d.due[1:] {
 		fmt.Fprintln(&want, at.Unix())
 	}
-	if got := e2e.ReadText(t, d.books()+"/bookmark"); got != want.String() {
-		t.Errorf("close has run for\n%swant\n%s%s", got, want.String(), d.client.shell(t, serviceAccount, "hearth schedule show close"))
-	}
+	e2e.Eventually(t, e2e.SparkWithin, "close has run for\n"+want.String(), func() string {
+		<-time.After(time.Second)
+		if got := e2e.ReadText(t, d.books()+"/bookmark"); got != want.String() {
+			return "it has run for\n" + got
+		}
+		return ""
+	})
+	e2e.StartLogged(t, "close", nil, append(d.client.as(serviceAccount), "hearth", "wait", "close")...).Succeed(t)
 }
 
 // checkDashboard must follow checkBooks. PyHive repeats no call, so a refresh may fail when its master or its server
@@ -50,17 +54,18 @@ func (d *workingDay) checkDashboard(t *testing.T) {
 	log := d.dashboard.Succeed(t)
 	t.Log(log)
 	shown := 0
-	for _, m := range regexp.MustCompile(`refresh (\d+) (?:shows (\d+) (\d+)|fails.*)`).FindAllStringSubmatch(log, -1) {
-		seconds, _ := strconv.ParseInt(m[1], 10, 64)
-		if m[2] == "" {
-			explains := func(o outage) bool { return o.began.Unix() <= seconds && seconds <= o.ended.Unix() }
+	for _, m := range regexp.MustCompile(`refresh (\d+) (\d+) (?:shows (\d+) (\d+)|fails.*)`).FindAllStringSubmatch(log, -1) {
+		began, _ := strconv.ParseInt(m[1], 10, 64)
+		ended, _ := strconv.ParseInt(m[2], 10, 64)
+		if m[3] == "" {
+			explains := func(o outage) bool { return o.began.Unix() <= ended && began <= o.ended.Unix() }
 			if !slices.ContainsFunc(d.outages, explains) {
 				t.Errorf("%s, although nothing had stopped", m[0])
 			}
 			continue
 		}
-		days, _ := strconv.Atoi(m[2])
-		if days < shown || m[3] != strconv.Itoa(2*days) {
+		days, _ := strconv.Atoi(m[3])
+		if days < shown || m[4] != strconv.Itoa(2*days) {
 			t.Errorf("%s, want at least %d due times with two sums each", m[0], shown)
 		}
 		shown = days

@@ -9,11 +9,12 @@ usage: close.py LOG...
 import os
 import sys
 from datetime import datetime
+from pathlib import Path
 
 from pyspark.sql import SparkSession
 
 due = int(datetime.fromisoformat(os.environ["HEARTH_SCHEDULED_TIME"]).timestamp())
 sums = SparkSession.builder.getOrCreate().read.text(sys.argv[1:]).where(f"startswith(value, '{due} sum ')")
 sums.selectExpr("count(*)").write.mode("append").csv("closed")
-with open("bookmark", "a") as bookmark:
+with Path("bookmark").open("a") as bookmark:
     print(due, file=bookmark)

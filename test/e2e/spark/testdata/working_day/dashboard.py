@@ -1,13 +1,14 @@
 """Queries the directory CLOSED as a BI tool would, on a new connection each time, until it is told of the EVENING.
 
-Each refresh prints its Unix time, and either the number of closed due times and of their sums, or its error.
+Each refresh prints the Unix times of its start and its end, and then either the number of closed due times and of their
+sums, or its error.
 
 usage: dashboard.py URL CLOSED EVENING
 """
 
-import os
 import sys
 import time
+from pathlib import Path
 
 import sqlalchemy
 
@@ -23,12 +24,12 @@ def refresh():
 
 
 while True:
-    is_last = os.path.exists(evening)
+    is_last, began = Path(evening).exists(), int(time.time())
     try:
         result = refresh()
     except Exception as error:  # the test decides whether an event explains it
         result = f"fails: {error!r}"
-    print("refresh", int(time.time()), result, flush=True)
+    print("refresh", began, int(time.time()), result, flush=True)
     if is_last:
         break
     time.sleep(30)
