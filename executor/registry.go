@@ -93,6 +93,9 @@ func (r *registry) add(tasks []wire.ExecTask) error {
 			return errTooMany
 		}
 		t := &heldTask{spec: *spec}
+		// During a rolling upgrade, `hearth run` may be an old client. Its files would be deleted with a new directory.
+		command, _ := model.Command{Env: spec.Env, Dir: spec.Dir}.WithStoredDir()
+		t.spec.Env, t.spec.Dir = command.Env, command.Dir
 		full := len(r.held) >= MaxHeldTasks
 		r.held[spec.ID] = t
 		if full {

@@ -13,14 +13,10 @@ import (
 // runTask runs a task to completion.
 func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture) {
 	res = wire.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
-	spec := t.spec
-	// During a rolling upgrade, `hearth run` may be an old client. Its files would be deleted with a new directory.
-	command, _ := model.Command{Env: spec.Env, Dir: spec.Dir}.WithStoredDir()
-	spec.Env, spec.Dir = command.Env, command.Dir
-	dir, err := taskDirectory(x.cfg.WorkDir, &spec)
+	dir, err := taskDirectory(x.cfg.WorkDir, &t.spec)
 	if err != nil {
 		res.Outcome, res.Error = wire.TaskNotRun, err.Error()
-		if spec.Dir != "" {
+		if t.spec.Dir != "" {
 			res.ErrorCode = wire.TaskNoDirectory
 		}
 		return res, output
@@ -30,7 +26,7 @@ func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture
 		t.tarball = &capture{path: filepath.Join(x.cfg.WorkDir, outputDir, attemptName(&t.spec)+".tar")}
 		returnFiles(t.tarball, dir, t.spec.Return, &res)
 	}
-	if spec.Dir == "" {
+	if t.spec.Dir == "" {
 		if err := removeTree(dir); err != nil {
 			x.logger.Warn("failed to remove task directory", "task", t.spec.ID, "err", err)
 		}
