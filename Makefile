@@ -114,7 +114,7 @@ NIGHTLY_STEPS := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-a
 SHARDS         := ci race e2e day ansible doctests $(SPARK_PARTS:%=spark-%)
 shard_ci       := $(CI_STEPS)
 shard_race     := lint-selftest macos race
-shard_e2e      := long-worker flood month e2e-long upgrade
+shard_e2e      := longest flood month e2e-long upgrade
 shard_day      := working-day packages vm-short
 shard_ansible  := ansible
 shard_doctests := spark-doctests
@@ -178,7 +178,8 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 
 .PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps shards
 
-long_without_worker = $(filter-out ./workerd,$(call long_tests,$(PACKAGES)))
+# The long tests of these packages take about eight minutes, which make ci cannot spare.
+LONGEST := ./workerd ./scheduler/preempt ./masterd/recurring
 
 # Shows that lint-languages rejects a bad file of each language.
 lint-selftest: venv-tools java-tools
@@ -186,11 +187,10 @@ lint-selftest: venv-tools java-tools
 
 # What make test leaves out.
 long: $(TOOLS)/gotestsum
-	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip ^TestSimFlood_ $(long_without_worker))
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip ^TestSimFlood_ $(filter-out $(LONGEST),$(call long_tests,$(PACKAGES))))
 
-# These take over four minutes, which make ci cannot spare.
-long-worker: $(TOOLS)/gotestsum
-	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,./workerd))
+longest: $(TOOLS)/gotestsum
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,$(LONGEST)))
 
 # make test checks that every endpoint has an entry in these simulations.
 flood: $(TOOLS)/gotestsum
