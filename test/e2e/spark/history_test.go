@@ -55,9 +55,8 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b := browser.New(t, r.access(t, ann).ServerCertificate(t, master.public+":8080"), chromedp.ProxyServer(r.tunnel(t, master)))
 		wantText := func(text string, want bool) {
 			t.Helper()
-			// The style sheet capitalizes the first letter of a refusal, and innerText follows it.
 			page := browser.Eval[string](t, b, "document.body.innerText")
-			if strings.Contains(strings.ToLower(page), strings.ToLower(text)) != want {
+			if strings.Contains(page, text) != want {
 				t.Fatalf("the page has %q: got %t, want %t:\n%s", text, !want, want, page)
 			}
 		}
@@ -99,7 +98,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		wantText(reason, false)
 		for _, page := range []string{site + "/logs/" + driver + "/1/stdout", site + "/logs/" + app + "/0/stderr", sqlPage} {
 			b.Open(t, page, finalPage)
-			wantText("only the owner", true)
+			wantText("Only the owner", true) // innerText follows the style sheet's capital
 		}
 		wantGuardedJVM(t, master)
 	})
