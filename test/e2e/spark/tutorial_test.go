@@ -4,6 +4,7 @@ package spark
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -53,8 +54,13 @@ func TestSparkTools_ReadmeAndTutorial(t *testing.T) {
 	if !strings.HasPrefix(quickStart[0], strings.TrimSpace(start[0])+" ") {
 		t.Fatalf("the README starts the cluster with %q, and the tutorial with %q", quickStart[0], start[0])
 	}
-	// Go's caches are in the real home directory, so only the cluster's files move.
-	n := newcomer{e2e.NewDevUser(t, "HOME="+os.Getenv("HOME"), "DEV_PORT=0", "MAKEFLAGS="), start[1]}
+	// Only the cluster's files move. Without Go's caches and settings, make dev would compile everything again.
+	goSettings, err := exec.Command("go", "env", "GOENV").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := newcomer{e2e.NewDevUser(t, "HOME="+os.Getenv("HOME"), "GOENV="+strings.TrimSpace(string(goSettings)),
+		"DEV_PORT=0", "MAKEFLAGS="), start[1]}
 	n.Env = append(n.Env, "XDG_CONFIG_HOME="+n.Home+"/config", "XDG_STATE_HOME="+n.Home+"/state")
 	dev := e2e.StartLogged(t, "make dev", n.Env, "env", "-C", e2e.RepoPath("."), "bash", "-ec", quickStart[0])
 	dev.AwaitLog(t, e2e.DocBlocks(t, tutorial, "## 1. Start a cluster", "text")[0])
