@@ -53,8 +53,9 @@ shared storage, copy files with --file and --return. The shell is
 $PARALLEL_SHELL, or $SHELL if it is bash, ksh or zsh, or else /bin/sh. Local
 environment variables are passed only with --env. Tasks on a lost worker are
 rerun elsewhere, unless you pass --retries 0. On --task-timeout, --halt now or
-Ctrl-C, tasks get SIGTERM, then SIGKILL after --kill-grace. A task finds its
-number in $HEARTH_TASK_ID, and that of its attempt in $HEARTH_TASK_ATTEMPT.
+Ctrl-C, tasks get SIGTERM, then SIGKILL after --kill-grace. A task finds {#} in
+$PARALLEL_SEQ, and the number of its attempt in $HEARTH_TASK_ATTEMPT. Its
+$HEARTH_TASK_ID is unique only within one run.
 
 Unlike in GNU parallel, --retries does not count the first try. Its --timeout is
 --task-timeout here, its --transferfile is --file, and its --workdir is --chdir.
