@@ -36,7 +36,7 @@ func (l leakChecked) Run() int {
 // TestMain lets scripts run the test binary as hearth, with real exit codes, signals and child
 // processes.
 func TestMain(m *testing.M) {
-	testscript.Main(leakChecked{m}, map[string]func(){"hearth": main})
+	testscript.Main(leakChecked{m}, map[string]func(){"hearth": main, "hearth-then": mainAtRecording})
 }
 
 func TestCLI_Scripts(t *testing.T) {

@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
@@ -57,6 +60,21 @@ func TestReleases_DataOpens(t *testing.T) {
 	for _, archive := range archives {
 		t.Run(filepath.Base(filepath.Dir(archive)), run("open.txtar", archive))
 	}
+}
+
+// mainAtRecording is main with a master's clock that goes on from the last event of a fixture. By today's clock,
+// its audit lines would expire and its schedules would gain due times, so the test would fail with age.
+func mainAtRecording() {
+	var audit struct{ Lines []struct{ At time.Time } }
+	data, err := os.ReadFile("want/audit.json")
+	if err = errors.Join(err, json.Unmarshal(data, &audit)); err != nil {
+		log.Fatal(err)
+	}
+	age := time.Since(audit.Lines[len(audit.Lines)-1].At)
+	os.Exit(cli.Main(os.Args[1:], cmdutil.Streams{
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(),
+		Wall: func() time.Time { return time.Now().Add(-age) },
+	}))
 }
 
 // tools/check-stored.sh demands an upgrade step for each line that the list loses.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/term"
 
@@ -22,7 +23,8 @@ type Streams struct {
 
 	Args []string // the command line without the program, for messages that suggest another
 
-	Dialer rpc.DialFunc // dials masters; nil means TCP
+	Dialer rpc.DialFunc     // dials masters; nil means TCP
+	Wall   func() time.Time // the wall clock of hearth master; nil means time.Now
 
 	// Merged is set if Out and Err are the same terminal, pipe or file.
 	Merged bool

@@ -79,6 +79,7 @@ ready.json once it has joined a cluster.`,
 			if err != nil {
 				return logFatal(log, conf.Log, err)
 			}
+			deps.Wall = s.Wall
 			r := reloader{log: log, tls: source, level: func() (string, error) {
 				c, _, err := config.LoadMaster(file, s.Env, cmd.Flags())
 				return c.Log.Level, err
