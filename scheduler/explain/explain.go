@@ -116,9 +116,9 @@ func (x *Explainer) Job(j *model.Job) api.Why {
 		return why
 	}
 	if j.IsDriver() {
-		return withHeapRemedy(why, x.appsOfAttempt(j)...)
+		return x.withHeapRemedy(why, x.appsOfAttempt(j)...)
 	}
-	return withHeapRemedy(why, j)
+	return x.withHeapRemedy(why, j)
 }
 
 func (x *Explainer) job(j *model.Job) api.Why {

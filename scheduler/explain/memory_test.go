@@ -127,7 +127,7 @@ func TestExplain_AdviceForASmallerExecutorStartsFromTheFullHeap(t *testing.T) {
 	a.Profiles[0] = a.Spec.Profile
 	a.Finished = []*model.Executor{{Cores: 1, MemoryMiB: 2048, Reason: diagnose.HeapRemedy}}
 	x := New(s, Options{UsedMemoryMiB: func(*model.Executor) int64 { return 3072 }})
-	got := join(x.borrowedMemory(a)) + withHeapRemedy(api.Why{Text: diagnose.HeapRemedy}, a).Text
+	got := join(x.borrowedMemory(a)) + x.withHeapRemedy(api.Why{Text: diagnose.HeapRemedy}, a).Text
 	for _, want := range []string{"spark.executor.memory=8g would reserve enough", "raise spark.executor.memory from 8g"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -162,6 +162,50 @@ func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 	}
 }
 
+// The driver has seen a task run out of heap, and has stopped the executor before that could report it.
+func TestOutcome_HeapRemedyFitsExecutorsThatWereStopped(t *testing.T) {
+	const fitting = "raise spark.executor.memory from 512m"
+	for name, tc := range map[string]struct {
+		finishedMiB []int64
+		stopping    bool
+		want        string
+	}{
+		"stopped":             {[]int64{512, 512}, false, fitting},
+		"stopping":            {nil, true, fitting},
+		"two sizes":           {[]int64{512, 1024}, false, diagnose.HeapRemedy},
+		"another is stopping": {[]int64{1024}, true, diagnose.HeapRemedy},
+		"none is left":        {nil, false, diagnose.HeapRemedy},
+	} {
+		s := newState()
+		s.worker("w1", 2, 8192, 0)
+		a, d := s.app("app-1", 2, 1, 512), s.driver("driver-1", 1, 512)
+		if tc.stopping {
+			s.run(a, "w1", 1, model.ExecutorKilling)
+		}
+		for _, size := range tc.finishedMiB {
+			a.Finished = append(a.Finished, &model.Executor{Job: a.ID, Cores: 1, MemoryMiB: size, Cause: model.CauseKill})
+		}
+		d.State, d.Attempt, d.Reason = model.JobFailed, 1, "exit code 1: out of heap memory; "+diagnose.HeapRemedy
+		a.State, a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt = model.JobFailed, model.KindSpark, d.ID, 1
+		if got := New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Job(d).Text; !strings.Contains(got, tc.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestOutcome_HeapRemedyStaysGeneralIfSizesAreForgotten(t *testing.T) {
+	s := newState()
+	last := &model.Executor{Cores: 1, MemoryMiB: 896}
+	evicted := s.app("app-1", 2, 1, 896)
+	evicted.Finished, evicted.FinishedCount = []*model.Executor{last}, map[model.Cause]int{model.CauseApp: 1}
+	record := model.HistoryRecord{ID: "app-2", Kind: model.KindSpark, State: model.JobFailed, Last: last}
+	for _, a := range []*model.Job{evicted, record.AsJob()} {
+		if got := New(s, Options{}).withHeapRemedy(api.Why{Text: diagnose.HeapRemedy}, a).Text; got != diagnose.HeapRemedy {
+			t.Errorf("%s: got %q, want the general remedy", a.ID, got)
+		}
+	}
+}
+
 func idleRecord() *model.HistoryRecord {
 	return &model.HistoryRecord{
 		ID: "app-1", Driver: "driver-1", Kind: model.KindSpark, State: model.JobFinished, Last: &model.Executor{}, CoreMs: 800_000,

@@ -23,29 +23,49 @@ func advisesOnHeap(why api.Why) bool {
 }
 
 // withHeapRemedy replaces the general remedy for a full heap with the one that fits the executors of apps.
-func withHeapRemedy(why api.Why, apps ...*model.Job) api.Why {
-	for _, a := range apps {
-		i := slices.IndexFunc(a.Finished, func(e *model.Executor) bool {
-			return strings.Contains(e.Reason, diagnose.HeapRemedy)
-		})
-		if i < 0 {
-			continue
-		}
-		e := a.Finished[i]
-		remedy := heapRemedy(e.Cores, e.MemoryMiB-a.Profiles[e.Profile].Overhead.MiB())
-		if p := a.Profiles[e.Profile]; p.Elastic() { // even a smaller executor could use the full heap
-			remedy = heapRemedy(e.Cores, p.HeapMiB())
-		}
-		why.Text = strings.ReplaceAll(why.Text, diagnose.HeapRemedy, remedy)
-		for j, r := range why.Reasons {
-			why.Reasons[j].Text = strings.ReplaceAll(r.Text, diagnose.HeapRemedy, remedy)
-		}
-		break
+func (x *Explainer) withHeapRemedy(why api.Why, apps ...*model.Job) api.Why {
+	remedy := x.fittingHeapRemedy(apps)
+	why.Text = strings.ReplaceAll(why.Text, diagnose.HeapRemedy, remedy)
+	for i, r := range why.Reasons {
+		why.Reasons[i].Text = strings.ReplaceAll(r.Text, diagnose.HeapRemedy, remedy)
 	}
 	return why
 }
 
-func heapRemedy(cores int, heapMiB int64) string {
+// fittingHeapRemedy returns the remedy for the first executor that has reported a full heap. A driver may stop an
+// executor before it can do so. Then only a remedy that fits all executors is better than the general one.
+func (x *Explainer) fittingHeapRemedy(apps []*model.Job) string {
+	var remedies []string
+	for _, a := range apps {
+		for _, e := range a.Finished {
+			if strings.Contains(e.Reason, diagnose.HeapRemedy) {
+				return heapRemedy(a, e)
+			}
+			remedies = append(remedies, heapRemedy(a, e))
+		}
+		if len(a.FinishedCount) > 0 { // the sizes of evicted executors are unknown
+			remedies = append(remedies, diagnose.HeapRemedy)
+		}
+		x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
+			remedies = append(remedies, heapRemedy(a, e))
+			return true
+		})
+	}
+	if remedies = slices.Compact(remedies); len(remedies) == 1 {
+		return remedies[0]
+	}
+	return diagnose.HeapRemedy
+}
+
+func heapRemedy(a *model.Job, e *model.Executor) string {
+	p, known := a.Profiles[e.Profile]
+	if !known { // the history has no profiles, so the heap cannot be told from the overhead
+		return diagnose.HeapRemedy
+	}
+	cores, heapMiB := e.Cores, e.MemoryMiB-p.Overhead.MiB()
+	if p.Elastic() { // even a smaller executor could use the full heap
+		heapMiB = p.HeapMiB()
+	}
 	heap, enough := model.FormatMemory(heapMiB), int64(cores)*minHeapPerCoreMiB
 	if cores == 1 || heapMiB >= enough {
 		return fmt.Sprintf("raise spark.executor.memory from %s, use more partitions, or split a skewed key", heap)
