@@ -96,10 +96,12 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b.Open(t, site+"/jobs/"+driver, "footer")
 		wantText(driver, true)
 		wantText(reason, false)
-		for _, page := range []string{site + "/logs/" + driver + "/1/stdout", site + "/logs/" + app + "/0/stderr", sqlPage} {
+		for _, page := range []string{site + "/logs/" + driver + "/1/stdout", site + "/logs/" + app + "/0/stderr"} {
 			b.Open(t, page, finalPage)
 			wantText("Only the owner", true) // innerText follows the style sheet's capital
 		}
+		b.Open(t, sqlPage, finalPage)
+		wantText("rejected: only the owner", true)
 		wantGuardedJVM(t, master)
 	})
 }
