@@ -51,7 +51,7 @@ func (x *Explainer) fittingHeapRemedy(apps []*model.Job) string {
 			return true
 		})
 	}
-	if remedies = slices.Compact(remedies); len(remedies) == 1 {
+	if len(slices.Compact(remedies)) == 1 {
 		return remedies[0]
 	}
 	return diagnose.HeapRemedy
