@@ -178,7 +178,7 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 
 .PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps shards
 
-# The long tests of these packages take about eight minutes, which make ci cannot spare.
+# The long tests of these packages take minutes that make ci cannot spare.
 LONGEST := ./workerd ./scheduler/preempt ./masterd/recurring
 
 # Shows that lint-languages rejects a bad file of each language.

@@ -210,7 +210,6 @@ func TestSimCheckpoint_OldMinorityIsToldToUpgrade(t *testing.T) {
 			c.Settled(time.Minute)
 		}
 		if c.AwaitLeader(time.Minute) == old {
-			time.Sleep(5 * time.Second) // a restarted master refuses a transfer until it has heard from the leader
 			c.Transfer(time.Minute)
 		}
 		time.Sleep(5 * time.Second) // for the leader to record the versions

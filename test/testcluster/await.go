@@ -56,8 +56,8 @@ func (c *Cluster) AwaitLeader(limit time.Duration, except ...*Master) *Master {
 	return leader
 }
 
-// Settled waits until all running masters belong to one cluster with Expect members, and returns
-// its leader.
+// Settled waits until all running masters belong to one cluster with Expect members and follow one
+// leader, which it returns. A restarted master refuses a transfer until it has heard from the leader.
 func (c *Cluster) Settled(limit time.Duration) *Master {
 	c.t.Helper()
 	var leader *Master
@@ -76,6 +76,9 @@ func (c *Cluster) settled() (*Master, error) {
 	for _, m := range c.Masters() {
 		if m.Cluster() != leader.Cluster() {
 			return nil, fmt.Errorf("%s belongs to %s", m.Host, m.Cluster())
+		}
+		if id, _ := m.Node.Leader(); id != leader.ID() {
+			return nil, fmt.Errorf("%s follows %q instead of %s", m.Host, id, leader.Host)
 		}
 	}
 	servers, err := leader.Servers()
