@@ -2,7 +2,7 @@
 // always the emptiest, so it would otherwise attract and fail the whole queue.
 //
 // The leader's scheduling loop calls Detector.Decide before each pass, and Detector.Admit after it.
-// examples_sim_test.go has an example of each rule, and DESIGN.md follows one through the code.
+// masterd/simtest/outlier_examples_test.go has an example of each rule, and DESIGN.md follows one through the code.
 //
 // Terms:
 //

@@ -1,4 +1,4 @@
-package outlier_test
+package outlier
 
 import (
 	"testing"

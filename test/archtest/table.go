@@ -249,6 +249,7 @@ func layers() map[string]Layer {
 		"masterd/recurring":          {5, "starts scheduled runs and delivers notifications"},
 		"masterd/session":            {4, "worker and driver sessions, liveness"},
 		"masterd/signon":             {3, "single sign-on"},
+		"masterd/simtest":            {top, "the master's components in simulated clusters"},
 		"masterd/stats":              {4, "what processes really use, outside the Raft log"},
 		"masterd/summary":            {3, "describes a copy of the replicated state"},
 		"masterd/uploads":            {5, "uploaded files, replicated outside the Raft log"},

@@ -1,4 +1,4 @@
-package leader_test
+package simtest
 
 import (
 	"bytes"
@@ -28,9 +28,6 @@ const (
 	transferTimeout  = 5 * time.Second
 	handOverInterval = 4 * time.Second
 )
-
-// testTimeout bounds a wait, in virtual time.
-const testTimeout = 30 * time.Second
 
 // setups records term setups across a cluster.
 type setups struct {

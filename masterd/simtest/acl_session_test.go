@@ -1,4 +1,4 @@
-package acl_test
+package simtest
 
 import (
 	"context"

@@ -1,7 +1,6 @@
-package endpoint_test
+package simtest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,19 +13,6 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testcluster"
 )
-
-// testTimeout bounds a wait, in virtual time.
-const testTimeout = 30 * time.Second
-
-// startOne starts a single master and waits until it leads. The context expires after testTimeout.
-func startOne(t *testing.T, c *testcluster.Cluster) (*testcluster.Master, context.Context) {
-	t.Helper()
-	c.StartMasters(1)
-	m := c.Settled(testTimeout)
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	t.Cleanup(cancel)
-	return m, ctx
-}
 
 // The client prefixes errors with the operation, so the master must not.
 func TestErrors_NameOperationOnce(t *testing.T) {

@@ -1,4 +1,4 @@
-package endpoint_test
+package simtest
 
 import (
 	"context"

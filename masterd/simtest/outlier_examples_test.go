@@ -1,8 +1,8 @@
 //go:build linux
 
-package outlier_test
+package simtest
 
-// These tests are examples of the rules in DESIGN.md. Its w3 is rig.sick.
+// These tests are examples of the rules in masterd/outlier/DESIGN.md. Its w3 is outlierRig.sick.
 
 import (
 	"fmt"
@@ -31,7 +31,7 @@ func goodJob() model.JobSpec { return job("sleep", "1") }
 func mistypedJob() model.JobSpec { return job("fail", "127") }
 
 // wantJobs runs one job for each outcome, one after the other, and checks how and where it ends.
-func (r *rig) wantJobs(user string, spec model.JobSpec, outcomes ...outcome) {
+func (r *outlierRig) wantJobs(user string, spec model.JobSpec, outcomes ...outcome) {
 	r.t.Helper()
 	for _, want := range outcomes {
 		id := r.submit(user, spec)
@@ -45,14 +45,14 @@ func (r *rig) wantJobs(user string, spec model.JobSpec, outcomes ...outcome) {
 	}
 }
 
-func (r *rig) wantSetAside(want bool) {
+func (r *outlierRig) wantSetAside(want bool) {
 	r.t.Helper()
 	if got := r.record().SetAside(); got != want {
 		r.t.Fatalf("after job %d: w3 is %q, want set aside: %t", r.jobs, r.record().Health(), want)
 	}
 }
 
-func (r *rig) wantNoExclusions() {
+func (r *outlierRig) wantNoExclusions() {
 	r.t.Helper()
 	for w := range r.View().Workers {
 		if len(w.Exclusions) > 0 {
@@ -62,13 +62,13 @@ func (r *rig) wantNoExclusions() {
 }
 
 // confirmFailures gives a user a confirmed streak on w3, which must be broken.
-func (r *rig) confirmFailures(user string) {
+func (r *outlierRig) confirmFailures(user string) {
 	r.t.Helper()
 	r.wantJobs(user, goodJob(), failsOnW3, failsOnW3, failsOnW3, succeedsElsewhere, failsOnW3)
 }
 
 func TestSimExample_TwoUsersSetAWorkerAside(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("fail", "1")
 		r.confirmFailures("ann")
 		r.wantJobs("ann", goodJob(), succeedsElsewhere, succeedsElsewhere)
@@ -88,7 +88,7 @@ func TestSimExample_TwoUsersSetAWorkerAside(t *testing.T) {
 }
 
 func TestSimExample_FixedTypoClearsTheFailures(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.wantJobs("ann", mistypedJob(), failsOnW3, failsOnW3, failsOnW3)
 		r.wantJobs("ann", goodJob(), succeedsElsewhere, succeedsOnW3)
 		r.wantNoExclusions()
@@ -96,7 +96,7 @@ func TestSimExample_FixedTypoClearsTheFailures(t *testing.T) {
 }
 
 func TestSimExample_ManyUsersWithOneJobEach(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("fail", "1")
 		for n := range 6 {
 			r.wantJobs(fmt.Sprint("student", n), goodJob(), failsOnW3)
@@ -107,7 +107,7 @@ func TestSimExample_ManyUsersWithOneJobEach(t *testing.T) {
 }
 
 func TestSimExample_BurstAfterAFailure(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("brittle", "*", "5")
 		spec := job("sleep", "8")
 		r.wantJobs("user0", spec, failsOnW3)
@@ -118,7 +118,7 @@ func TestSimExample_BurstAfterAFailure(t *testing.T) {
 }
 
 func TestSimExample_JobThatFailsEverywhere(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.wantJobs("ann", mistypedJob(), failsOnW3, failsOnW3, failsOnW3)
 		r.wantJobs("ann", mistypedJob(), failsElsewhere, failsElsewhere, failsElsewhere, failsElsewhere)
 		r.wantNoExclusions()
@@ -127,7 +127,7 @@ func TestSimExample_JobThatFailsEverywhere(t *testing.T) {
 
 // No worker is broken here. The users' command fails by itself, on whichever worker it runs.
 func TestSimExample_FlakyJobsNeedLongerStreaks(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		runJobs := func(user string, n int, fail bool) {
 			if fail {
 				r.replaceEverywhere("fail", "1")
@@ -156,7 +156,7 @@ func TestSimExample_FlakyJobsNeedLongerStreaks(t *testing.T) {
 }
 
 func TestSimExample_Trials(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("fail", "1")
 		r.confirmFailures("ann")
 		r.confirmFailures("bob")
@@ -183,7 +183,7 @@ func TestSimExample_Trials(t *testing.T) {
 }
 
 func TestSimExample_SuccessInBetweenClearsTheCrowd(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		for n := range 5 {
 			r.wantJobs(fmt.Sprint("student", n), mistypedJob(), failsOnW3)
 		}
@@ -194,7 +194,7 @@ func TestSimExample_SuccessInBetweenClearsTheCrowd(t *testing.T) {
 }
 
 func TestSimExample_ApplicationCountsOnce(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("brittle", "*", "2")
 		array := job("sleep", "3")
 		array.Executors, array.Completions = 9, 9 // three on each worker
@@ -205,7 +205,7 @@ func TestSimExample_ApplicationCountsOnce(t *testing.T) {
 }
 
 func TestSimExample_SuccessOfAnOlderJobClearsNothing(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		for range 3 { // one on each worker
 			r.Running(r.submit("ann", job("sleep", "8")), 1, 5*time.Second)
 		}
@@ -222,7 +222,7 @@ func TestSimExample_SuccessOfAnOlderJobClearsNothing(t *testing.T) {
 func TestSimExample_TwoBrokenWorkersOfThree(t *testing.T) {
 	for name, burst := range map[string]bool{"one at a time": false, "burst": true} {
 		t.Run(name, func(t *testing.T) {
-			run(t, 1, 4, func(t *testing.T, r *rig) {
+			run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 				r.replaceEverywhere("brittle", "*", "2") // a burst fills all workers before the first failure
 				lastChoice := slices.MinFunc(r.Workers(), func(a, b *testcluster.Worker) int {
 					return strings.Compare(string(a.ID()), string(b.ID()))
@@ -237,7 +237,7 @@ func TestSimExample_TwoBrokenWorkersOfThree(t *testing.T) {
 }
 
 func TestSimExample_FaultOnAllWorkersClearsTheCrowd(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.replaceEverywhere("fail", "1")
 		for n := range 6 {
 			r.wantJobs(fmt.Sprint("user", n%4), goodJob(), failsOnW3)
@@ -248,7 +248,7 @@ func TestSimExample_FaultOnAllWorkersClearsTheCrowd(t *testing.T) {
 }
 
 // addWorkers starts n more healthy workers with 4 cores each.
-func (r *rig) addWorkers(n int, resources model.Resources) {
+func (r *outlierRig) addWorkers(n int, resources model.Resources) {
 	for range n {
 		host := fmt.Sprint("w", len(r.Workers())+1)
 		r.StartWorkerOn(host, workerd.Config{Cores: 4, MemoryMiB: 4096, Resources: resources})
@@ -258,7 +258,7 @@ func (r *rig) addWorkers(n int, resources model.Resources) {
 
 // No worker is broken here. Two users debug their GPU jobs, while their other jobs succeed.
 func TestSimExample_SuccessWithoutGPUConfirmsNoGPUFailure(t *testing.T) {
-	run(t, 1, 8, func(_ *testing.T, r *rig) {
+	run(t, 1, 8, func(_ *testing.T, r *outlierRig) {
 		r.addWorkers(4, model.Resources{"gpu": {"0"}})
 		cpuJob := goodJob()
 		cpuJob.Profile.Cores = 8 // too large for a GPU worker, where its success would end the streak
@@ -275,7 +275,7 @@ func TestSimExample_SuccessWithoutGPUConfirmsNoGPUFailure(t *testing.T) {
 
 // wantAllWorkersAfterFix lets Ann submit a mistyped job again and again, and then the right one. It checks that
 // her next application gets every core of the cluster.
-func (r *rig) wantAllWorkersAfterFix(mistypedJobs int, interval time.Duration) {
+func (r *outlierRig) wantAllWorkersAfterFix(mistypedJobs int, interval time.Duration) {
 	r.t.Helper()
 	for range mistypedJobs {
 		r.submit("ann", mistypedJob())
@@ -289,14 +289,14 @@ func (r *rig) wantAllWorkersAfterFix(mistypedJobs int, interval time.Duration) {
 }
 
 func TestSimExample_FixClearsWorkThatFailedEverywhere(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.addWorkers(5, nil)
 		r.wantAllWorkersAfterFix(50, 5*time.Second)
 	})
 }
 
 func TestSimExample_EightFailingWorkersBlameTheUser(t *testing.T) {
-	run(t, 1, 4, func(_ *testing.T, r *rig) {
+	run(t, 1, 4, func(_ *testing.T, r *outlierRig) {
 		r.addWorkers(9, nil)
 		r.wantAllWorkersAfterFix(30, 3*time.Second) // too few to reach all twelve workers
 	})

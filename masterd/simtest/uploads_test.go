@@ -1,6 +1,6 @@
 //go:build linux
 
-package uploads_test
+package simtest
 
 import (
 	"context"
@@ -24,14 +24,14 @@ import (
 // fileBytes exceeds gRPC's flow-control window, so that a transfer takes time.
 const fileBytes = 1<<20 + 200<<10
 
-// rig is a cluster and a local file.
-type rig struct {
+// uploadRig is a cluster and a local file.
+type uploadRig struct {
 	*testcluster.Cluster
 	t    *testing.T
 	file client.LocalFile
 }
 
-func simulate(t *testing.T, masters int, tune func(host string, cfg *masterd.Config), scenario func(r rig)) {
+func simulateUploads(t *testing.T, masters int, tune func(host string, cfg *masterd.Config), scenario func(r uploadRig)) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "app.jar")
 	if err := os.WriteFile(path, make([]byte, fileBytes), 0o600); err != nil {
@@ -47,18 +47,18 @@ func simulate(t *testing.T, masters int, tune func(host string, cfg *masterd.Con
 		}
 		c.StartMasters(masters)
 		c.Settled(20 * time.Second)
-		scenario(rig{c, t, file})
+		scenario(uploadRig{c, t, file})
 	})
 }
 
-func (r rig) want(what string, got, want error) {
+func (r uploadRig) want(what string, got, want error) {
 	r.t.Helper()
 	if !errors.Is(got, want) {
 		r.Fatalf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func (r rig) holders() (holders []*testcluster.Master) {
+func (r uploadRig) holders() (holders []*testcluster.Master) {
 	for _, m := range r.Masters() {
 		if m.Up() && m.Files.Bytes() == fileBytes {
 			holders = append(holders, m)
@@ -67,7 +67,7 @@ func (r rig) holders() (holders []*testcluster.Master) {
 	return holders
 }
 
-func (r rig) awaitCopies(n int, limit time.Duration) {
+func (r uploadRig) awaitCopies(n int, limit time.Duration) {
 	r.t.Helper()
 	r.Until("the number of copies is right", limit, func() error {
 		if len(r.holders()) != n {
@@ -78,20 +78,20 @@ func (r rig) awaitCopies(n int, limit time.Duration) {
 }
 
 // sendTo stores the file on m alone.
-func (r rig) sendTo(m *testcluster.Master, owner string) {
+func (r uploadRig) sendTo(m *testcluster.Master, owner string) {
 	r.t.Helper()
 	key := model.Upload{Owner: owner, SHA256: r.file.SHA256}
 	data := strings.NewReader(strings.Repeat("\x00", fileBytes))
 	r.want("upload", rpc.UploadClient(r.Dial("client", m)).Upload(r.t.Context(), key, fileBytes, data), nil)
 }
 
-func (r rig) service() model.JobSpec {
+func (r uploadRig) service() model.JobSpec {
 	spec := testcluster.Sleepers("service", 1)
 	spec.Artifacts = []model.Artifact{r.file.Artifact("lib/app.jar")}
 	return spec
 }
 
-func (r rig) submit(spec model.JobSpec) model.JobID {
+func (r uploadRig) submit(spec model.JobSpec) model.JobID {
 	r.t.Helper()
 	app, err := r.TrySubmit(r.Client(), spec, time.Minute)
 	r.want("submit", err, nil)
@@ -99,7 +99,7 @@ func (r rig) submit(spec model.JobSpec) model.JobID {
 }
 
 // startWorker returns a function that lists the copies in the directories of the worker's processes.
-func (r rig) startWorker() (placed func() []string) {
+func (r uploadRig) startWorker() (placed func() []string) {
 	dir := r.t.TempDir()
 	r.StartWorkerOn("w1", workerd.Config{WorkDir: dir, Cores: 2, MemoryMiB: 1024})
 	return func() []string {
@@ -108,7 +108,7 @@ func (r rig) startWorker() (placed func() []string) {
 	}
 }
 
-func (r rig) running(app model.JobID) *model.Executor {
+func (r uploadRig) running(app model.JobID) *model.Executor {
 	r.t.Helper()
 	ref := r.Running(app, 1, 20*time.Second)[0]
 	e, _ := r.View().Executor(ref)
@@ -116,7 +116,7 @@ func (r rig) running(app model.JobID) *model.Executor {
 }
 
 // awaitFailure waits for the first executor to fail, and then kills the application.
-func (r rig) awaitFailure(app model.JobID, reason string) {
+func (r uploadRig) awaitFailure(app model.JobID, reason string) {
 	r.t.Helper()
 	r.Until("the first executor fails with "+reason, time.Minute, func() error {
 		e, ok := r.View().Executor(model.ExecutorRef{Job: app})
@@ -132,7 +132,7 @@ func (r rig) awaitFailure(app model.JobID, reason string) {
 }
 
 func TestSimUpload_SendsAFileOnce(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		var sent int64
 		r.want("upload", r.Client().Upload(r.t.Context(), r.file, func(n int64) { sent = n }), nil)
 		if n := len(r.holders()); n < 2 || sent != fileBytes {
@@ -144,7 +144,7 @@ func TestSimUpload_SendsAFileOnce(t *testing.T) {
 }
 
 func TestSimUpload_SubmissionOutlivesTheReceiver(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		receiver := r.AwaitLeader(time.Second)
 		r.sendTo(receiver, "")
 		app := r.submit(r.service())
@@ -168,7 +168,7 @@ func TestSimUpload_SubmissionOutlivesTheReceiver(t *testing.T) {
 }
 
 func TestSimUpload_ReceiverDiesDuringTransfer(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		cl := r.Client(r.Master(0))
 		halfway, resume, done := make(chan struct{}), make(chan struct{}), make(chan error)
 		go func() {
@@ -191,7 +191,7 @@ func TestSimUpload_ReceiverDiesDuringTransfer(t *testing.T) {
 }
 
 func TestSimUpload_NeedsAMajority(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		r.sendTo(r.Master(0), "")
 		r.KillMaster(r.Master(1))
 		r.KillMaster(r.Master(2))
@@ -203,11 +203,11 @@ func TestSimUpload_NeedsAMajority(t *testing.T) {
 }
 
 func TestSimUpload_QuotaOfAMajorityRefuses(t *testing.T) {
-	simulate(t, 3, func(host string, cfg *masterd.Config) {
+	simulateUploads(t, 3, func(host string, cfg *masterd.Config) {
 		if host != "m1" {
 			cfg.Uploads.UserQuotaMiB = 1
 		}
-	}, func(r rig) {
+	}, func(r uploadRig) {
 		err := r.Client().Upload(r.t.Context(), r.file, nil)
 		if !errors.Is(err, model.ErrTooLarge) || !strings.Contains(err.Error(), "uploads.user_quota") {
 			r.Fatalf("got %v, want an error that names the quota", err)
@@ -218,7 +218,7 @@ func TestSimUpload_QuotaOfAMajorityRefuses(t *testing.T) {
 }
 
 func TestSimUpload_OnlyTheOwnersWorkGetsAFile(t *testing.T) {
-	simulate(t, 1, nil, func(r rig) {
+	simulateUploads(t, 1, nil, func(r uploadRig) {
 		ctx, m := r.t.Context(), r.Master(0)
 		r.sendTo(m, "ann")
 		_, err := r.Client().SubmitJob(ctx, r.service())
@@ -256,7 +256,7 @@ func TestSimUpload_OnlyTheOwnersWorkGetsAFile(t *testing.T) {
 }
 
 func TestSimUpload_RepairsLostAndCorruptCopies(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		r.sendTo(r.Master(0), "")
 		app := r.submit(r.service())
 		r.awaitCopies(3, time.Second)
@@ -276,7 +276,7 @@ func TestSimUpload_RepairsLostAndCorruptCopies(t *testing.T) {
 }
 
 func TestSimUpload_LostFileFailsTheStart(t *testing.T) {
-	simulate(t, 1, nil, func(r rig) {
+	simulateUploads(t, 1, nil, func(r uploadRig) {
 		r.sendTo(r.Master(0), "")
 		app := r.submit(r.service())
 		r.want("remove", os.RemoveAll(filepath.Join(r.Master(0).DataDir(), "uploads")), nil)
@@ -286,7 +286,7 @@ func TestSimUpload_LostFileFailsTheStart(t *testing.T) {
 }
 
 func TestSimUpload_ExpiresOnceUnreferenced(t *testing.T) {
-	simulate(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.Retention = 20 * time.Second }, func(r rig) {
+	simulateUploads(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.Retention = 20 * time.Second }, func(r uploadRig) {
 		r.sendTo(r.Master(0), "")
 		app := r.submit(r.service())
 		time.Sleep(time.Minute)
@@ -300,7 +300,7 @@ func TestSimUpload_ExpiresOnceUnreferenced(t *testing.T) {
 func TestSimUpload_WheelStaysWhileItsWorkCanStart(t *testing.T) {
 	tune := func(_ string, cfg *masterd.Config) { cfg.Uploads.Retention = 20 * time.Second }
 	for _, scheduled := range []bool{false, true} {
-		simulate(t, 1, tune, func(r rig) {
+		simulateUploads(t, 1, tune, func(r uploadRig) {
 			spec := testcluster.Sleepers("project", 1)
 			spec.Python = model.NewPython(model.Wheel{File: "a-1-py3-none-any.whl", SHA256: r.file.SHA256}.String(), "")
 			spec.Kind, spec.Completions = model.KindBatch, 1
@@ -323,7 +323,7 @@ func TestSimUpload_WheelStaysWhileItsWorkCanStart(t *testing.T) {
 }
 
 func TestSimUpload_StalledClientLosesItsAllocation(t *testing.T) {
-	simulate(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.UserQuotaMiB = 2 }, func(r rig) {
+	simulateUploads(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.UserQuotaMiB = 2 }, func(r uploadRig) {
 		data, stalled := io.Pipe()
 		defer stalled.Close()
 		svc := rpc.UploadClient(r.Dial("client", r.Master(0)))
@@ -337,7 +337,7 @@ func TestSimUpload_StalledClientLosesItsAllocation(t *testing.T) {
 }
 
 func TestSimUpload_OutlastsAStalledUploadOfTheSameFile(t *testing.T) {
-	simulate(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.UserQuotaMiB = 2 }, func(r rig) {
+	simulateUploads(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.UserQuotaMiB = 2 }, func(r uploadRig) {
 		data, stalled := io.Pipe()
 		defer stalled.Close()
 		svc := rpc.UploadClient(r.Dial("client", r.Master(0)))
@@ -348,7 +348,7 @@ func TestSimUpload_OutlastsAStalledUploadOfTheSameFile(t *testing.T) {
 }
 
 func TestSimUpload_RemovingAMasterKeepsItsOnlyCopy(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		leader := r.AwaitLeader(time.Second)
 		leaving := r.Masters(leader)[0]
 		r.sendTo(leaving, "")
@@ -367,7 +367,7 @@ func TestSimUpload_RemovingAMasterKeepsItsOnlyCopy(t *testing.T) {
 }
 
 func TestSimUpload_EvacuateNeedsACopyOnAnyRemainingMaster(t *testing.T) {
-	simulate(t, 3, nil, func(r rig) {
+	simulateUploads(t, 3, nil, func(r uploadRig) {
 		leader := r.AwaitLeader(time.Second)
 		leaving, other := r.Masters(leader)[0], r.Masters(leader)[1]
 		r.sendTo(leaving, "")

@@ -1,4 +1,4 @@
-package archive_test
+package simtest
 
 import (
 	"context"
@@ -20,8 +20,8 @@ import (
 	"github.com/hearthd/hearth/workerd"
 )
 
-// rig has one worker with one process, whose stdout the test writes.
-type rig struct {
+// archiveRig has one worker with one process, whose stdout the test writes.
+type archiveRig struct {
 	*testcluster.Cluster
 	t            *testing.T
 	w            *testcluster.Worker
@@ -29,7 +29,7 @@ type rig struct {
 	work, output string
 }
 
-func simulate(t *testing.T, masters int, store string, scenario func(t *testing.T, r *rig)) {
+func simulateArchive(t *testing.T, masters int, store string, scenario func(t *testing.T, r *archiveRig)) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
 			cfg.Archive = config.DefaultArchive()
@@ -38,14 +38,14 @@ func simulate(t *testing.T, masters int, store string, scenario func(t *testing.
 		c.TuneWorker = func(_ string, deps *workerd.Deps) { deps.NoOutput = false }
 		c.StartMasters(masters)
 		c.Settled(time.Minute)
-		r := &rig{Cluster: c, t: t, work: filepath.Join(t.TempDir(), "work")}
+		r := &archiveRig{Cluster: c, t: t, work: filepath.Join(t.TempDir(), "work")}
 		r.w = c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 4096, WorkDir: r.work})
 		r.ref = c.Running(c.Submit(testcluster.Sleepers("writer", 1)), 1, time.Minute)[0]
 		scenario(t, r)
 	})
 }
 
-func (r *rig) print(lines int) {
+func (r *archiveRig) print(lines int) {
 	var text strings.Builder
 	for i := range lines {
 		fmt.Fprintln(&text, len(r.output), i)
@@ -59,7 +59,7 @@ func (r *rig) print(lines int) {
 	r.output += text.String()
 }
 
-func (r *rig) read() (text string, unfinished bool, err error) {
+func (r *archiveRig) read() (text string, unfinished bool, err error) {
 	err = r.Client().ReadLog(r.t.Context(), api.LogRequest{Ref: r.ref, Stream: api.LogStdout}, func(c api.LogChunk) error {
 		text, unfinished = text+string(c.Data), c.Unfinished
 		return nil
@@ -67,14 +67,14 @@ func (r *rig) read() (text string, unfinished bool, err error) {
 	return text, unfinished, err
 }
 
-func (r *rig) wantOutput(unfinished bool) {
+func (r *archiveRig) wantOutput(unfinished bool) {
 	r.t.Helper()
 	if got, open, err := r.read(); err != nil || got != r.output || open != unfinished {
 		r.t.Fatalf("got %d bytes, unfinished %t, %v; want %d bytes, unfinished %t", len(got), open, err, len(r.output), unfinished)
 	}
 }
 
-func (r *rig) await(state model.WorkerState) {
+func (r *archiveRig) await(state model.WorkerState) {
 	r.t.Helper()
 	cl := r.Client()
 	r.Until("the worker is shown as "+string(state), time.Minute, func() error {
@@ -85,7 +85,7 @@ func (r *rig) await(state model.WorkerState) {
 	})
 }
 
-func (r *rig) drain(deadline time.Duration) {
+func (r *archiveRig) drain(deadline time.Duration) {
 	r.Kill(r.ref.Job)
 	if err := r.w.Decommission(r.t.Context(), model.DrainTerms{DeadlineMs: deadline.Milliseconds()}); err != nil {
 		r.t.Fatal(err)
@@ -98,7 +98,7 @@ func objectsOf(m *testcluster.Master) []string {
 }
 
 func TestSimArchive_DrainLosesNothing(t *testing.T) {
-	simulate(t, 3, "", func(_ *testing.T, r *rig) {
+	simulateArchive(t, 3, "", func(_ *testing.T, r *archiveRig) {
 		r.print(10_000)
 		time.Sleep(11 * time.Second)
 		r.print(3)
@@ -115,7 +115,7 @@ func TestSimArchive_DrainLosesNothing(t *testing.T) {
 }
 
 func TestSimArchive_PowerCutLosesAtMost30s(t *testing.T) {
-	simulate(t, 3, "", func(_ *testing.T, r *rig) {
+	simulateArchive(t, 3, "", func(_ *testing.T, r *archiveRig) {
 		r.PowerOff(r.AwaitLeader(time.Minute).Host)
 		r.print(5)
 		time.Sleep(30 * time.Second)
@@ -125,7 +125,7 @@ func TestSimArchive_PowerCutLosesAtMost30s(t *testing.T) {
 }
 
 func TestSimArchive_ShortenedLogHidesNothing(t *testing.T) {
-	simulate(t, 1, "", func(_ *testing.T, r *rig) {
+	simulateArchive(t, 1, "", func(_ *testing.T, r *archiveRig) {
 		r.print(5)
 		time.Sleep(11 * time.Second)
 		r.PowerOff(r.w.Host)
@@ -141,7 +141,7 @@ func TestSimArchive_ShortenedLogHidesNothing(t *testing.T) {
 }
 
 func TestSimArchive_SilentWorkerDelaysAReadBriefly(t *testing.T) {
-	simulate(t, 1, "", func(t *testing.T, r *rig) {
+	simulateArchive(t, 1, "", func(t *testing.T, r *archiveRig) {
 		r.print(5)
 		time.Sleep(11 * time.Second)
 		r.wantOutput(false) // the master now has a connection
@@ -156,7 +156,7 @@ func TestSimArchive_SilentWorkerDelaysAReadBriefly(t *testing.T) {
 }
 
 func TestSimArchive_RepairsNewAndCorruptCopies(t *testing.T) {
-	simulate(t, 3, "", func(t *testing.T, r *rig) {
+	simulateArchive(t, 3, "", func(t *testing.T, r *archiveRig) {
 		r.print(5)
 		r.StopWorker(r.w)
 		time.Sleep(time.Second)
@@ -176,7 +176,7 @@ func TestSimArchive_RepairsNewAndCorruptCopies(t *testing.T) {
 }
 
 func TestSimArchive_IgnoresOtherWorkersAndExpires(t *testing.T) {
-	simulate(t, 1, "", func(t *testing.T, r *rig) {
+	simulateArchive(t, 1, "", func(t *testing.T, r *archiveRig) {
 		other, m := r.StartWorkerOn("w2", workerd.Config{Cores: 1, MemoryMiB: 1024}), r.Master(0)
 		r.AwaitWorkers(2, time.Minute)
 		forged := wire.LogBatch{Worker: other.ID()}
@@ -199,7 +199,7 @@ func TestSimArchive_IgnoresOtherWorkersAndExpires(t *testing.T) {
 
 func TestSimArchive_AbsentStoreHoldsOnlyTheDrain(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "unmounted")
-	simulate(t, 1, store, func(t *testing.T, r *rig) {
+	simulateArchive(t, 1, store, func(t *testing.T, r *archiveRig) {
 		wantAlarm := func(want bool) {
 			t.Helper()
 			time.Sleep(20 * time.Second)
@@ -231,7 +231,7 @@ func TestSimArchive_AbsentStoreHoldsOnlyTheDrain(t *testing.T) {
 
 func TestSimArchive_OnlyItsWorkerWritesForEvictedExecutor(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "unmounted")
-	simulate(t, 1, store, func(t *testing.T, r *rig) {
+	simulateArchive(t, 1, store, func(t *testing.T, r *archiveRig) {
 		r.Kill(r.ref.Job)
 		refs := r.Running(r.Submit(testcluster.Sleepers("pair", 2)), 2, time.Minute)
 		for _, r.ref = range refs {
@@ -268,7 +268,7 @@ func TestSimArchive_OnlyItsWorkerWritesForEvictedExecutor(t *testing.T) {
 }
 
 func TestSimArchive_RemovedMasterKeepsItsPlaceUntilItsLogsAreCopied(t *testing.T) {
-	simulate(t, 3, "", func(t *testing.T, r *rig) {
+	simulateArchive(t, 3, "", func(t *testing.T, r *archiveRig) {
 		r.print(5)
 		r.StopWorker(r.w)
 		time.Sleep(time.Second)
@@ -298,7 +298,7 @@ func TestSimArchive_RemovedMasterKeepsItsPlaceUntilItsLogsAreCopied(t *testing.T
 }
 
 func TestSimArchive_DeadMasterCanBeRemoved(t *testing.T) {
-	simulate(t, 3, "", func(t *testing.T, r *rig) {
+	simulateArchive(t, 3, "", func(t *testing.T, r *archiveRig) {
 		leader := r.AwaitLeader(time.Minute)
 		dead := r.Masters(leader)[0]
 		r.PowerOff(dead.Host)

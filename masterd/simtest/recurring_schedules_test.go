@@ -1,6 +1,6 @@
 //go:build linux
 
-package recurring_test
+package simtest
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
 //go:build linux
 
-package outlier_test
+package simtest
 
 import (
 	"fmt"
@@ -16,8 +16,8 @@ import (
 	"github.com/hearthd/hearth/workerd"
 )
 
-// rig has three workers. The scheduler prefers sick among equals.
-type rig struct {
+// outlierRig has three workers. The scheduler prefers sick among equals.
+type outlierRig struct {
 	*testcluster.Cluster
 	t       *testing.T
 	sick    *testcluster.Worker
@@ -25,7 +25,7 @@ type rig struct {
 	jobs    int
 }
 
-func run(t *testing.T, masters, cores int, scenario func(*testing.T, *rig)) {
+func run(t *testing.T, masters, cores int, scenario func(*testing.T, *outlierRig)) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(masters)
 		for _, host := range []string{"w1", "w2", "w3"} {
@@ -33,7 +33,7 @@ func run(t *testing.T, masters, cores int, scenario func(*testing.T, *rig)) {
 		}
 		c.Settled(20 * time.Second)
 		c.AwaitWorkers(3, 20*time.Second)
-		r := &rig{Cluster: c, t: t, sick: c.Worker(0), clients: map[string]*client.Client{}}
+		r := &outlierRig{Cluster: c, t: t, sick: c.Worker(0), clients: map[string]*client.Client{}}
 		for _, w := range c.Workers() {
 			if w.ID() > r.sick.ID() {
 				r.sick = w
@@ -49,14 +49,14 @@ func job(argv ...string) model.JobSpec {
 	return spec
 }
 
-func (r *rig) as(user string) *client.Client {
+func (r *outlierRig) as(user string) *client.Client {
 	if r.clients[user] == nil {
 		r.clients[user] = r.ClientAs(user, "laptop")
 	}
 	return r.clients[user]
 }
 
-func (r *rig) submit(user string, spec model.JobSpec) model.JobID {
+func (r *outlierRig) submit(user string, spec model.JobSpec) model.JobID {
 	r.jobs++
 	spec.Name = fmt.Sprint("job-", r.jobs)
 	reply, err := r.as(user).SubmitJob(r.t.Context(), spec)
@@ -66,7 +66,7 @@ func (r *rig) submit(user string, spec model.JobSpec) model.JobID {
 	return reply.Job
 }
 
-func (r *rig) awaitIdle() {
+func (r *outlierRig) awaitIdle() {
 	r.Until("all work ends", 5*time.Minute, func() error {
 		if n := r.View().CountActiveApps() + r.View().CountActiveDrivers(); n > 0 {
 			return fmt.Errorf("%d are active", n)
@@ -76,7 +76,7 @@ func (r *rig) awaitIdle() {
 }
 
 // failures runs n jobs of alternating users, and returns how many have failed.
-func (r *rig) failures(n, users int, burst bool, spec model.JobSpec) (failed int) {
+func (r *outlierRig) failures(n, users int, burst bool, spec model.JobSpec) (failed int) {
 	var apps []model.JobID
 	for i := range n {
 		if apps = append(apps, r.submit(fmt.Sprint("user", i%users), spec)); !burst {
@@ -92,12 +92,12 @@ func (r *rig) failures(n, users int, burst bool, spec model.JobSpec) (failed int
 	return failed
 }
 
-func (r *rig) record() *model.Worker {
+func (r *outlierRig) record() *model.Worker {
 	w, _ := r.View().Worker(r.sick.ID())
 	return w
 }
 
-func (r *rig) wantNeverSetAside() {
+func (r *outlierRig) wantNeverSetAside() {
 	r.t.Helper()
 	if audit := fmt.Sprint(r.View().Audit(1000)); strings.Contains(audit, "set worker aside") {
 		r.t.Error("a worker was set aside")
@@ -117,7 +117,7 @@ func TestSimSickWorker_FailsAtMostTenJobs(t *testing.T) {
 		"one job each":       {20, 20, 4, false, false, "1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, 1, tc.cores, func(t *testing.T, r *rig) {
+			run(t, 1, tc.cores, func(t *testing.T, r *outlierRig) {
 				r.sick.ReplaceCommands("fail", "1")
 				got := r.failures(tc.jobs, tc.users, tc.burst, job("sleep", tc.seconds))
 				x, _ := r.record().Exclusion(model.ExclusionScope{AllUsers: true})
@@ -132,7 +132,7 @@ func TestSimSickWorker_FailsAtMostTenJobs(t *testing.T) {
 func TestSimSickWorker_CountsEveryKindOfWork(t *testing.T) {
 	for _, symptom := range []string{"missing", "fail 1"} {
 		t.Run(symptom, func(t *testing.T) {
-			run(t, 1, 16, func(t *testing.T, r *rig) {
+			run(t, 1, 16, func(t *testing.T, r *outlierRig) {
 				r.sick.ReplaceCommands(strings.Fields(symptom)...)
 				array := job("sleep", "1")
 				array.Executors, array.Completions, array.Retries = 3, 3, 3
@@ -159,7 +159,7 @@ func TestSimSickWorker_CountsEveryKindOfWork(t *testing.T) {
 }
 
 func TestSimSickWorker_IsTriedWithOneJobAcrossFailover(t *testing.T) {
-	run(t, 3, 4, func(t *testing.T, r *rig) {
+	run(t, 3, 4, func(t *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("fail", "1")
 		r.failures(10, 2, false, job("sleep", "1"))
 		r.Transfer(20 * time.Second)
@@ -187,7 +187,7 @@ func TestSimSickWorker_IsTriedWithOneJobAcrossFailover(t *testing.T) {
 }
 
 func TestSimSickWorker_ReturnsWhenItIsTheLast(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("fail", "1")
 		r.failures(10, 2, false, job("sleep", "1"))
 		r.sick.ReplaceCommands()
@@ -201,7 +201,7 @@ func TestSimSickWorker_ReturnsWhenItIsTheLast(t *testing.T) {
 }
 
 func TestSimBrokenJobs_TakeNoWorkerFromOthers(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		pinned := job("fail", "1")
 		pinned.Require = map[string]string{"host": r.sick.Host}
 		if r.failures(10, 2, false, pinned); r.record().Health() != "" {
@@ -226,7 +226,7 @@ func TestSimBrokenJobs_TakeNoWorkerFromOthers(t *testing.T) {
 }
 
 func TestSimFaultOnAllWorkers_SetsNoneAside(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		began := time.Now()
 		for _, burst := range []bool{false, true} {
 			r.failures(22, 2, burst, job("fail", "1"))
@@ -245,17 +245,17 @@ func variant(n int) model.JobSpec { return job("sleep", strings.Repeat("0", n)+"
 func TestSimUsersMistakes_ExcludeNoWorker(t *testing.T) {
 	late := job("sleep", "60")
 	late.MaxRuntimeMs = 2000
-	typo := func(r *rig, user string) { r.submit(user, job("fail", "127")) } // inside a shell
+	typo := func(r *outlierRig, user string) { r.submit(user, job("fail", "127")) } // inside a shell
 	for name, tc := range map[string]struct {
 		users   int
-		mistake func(r *rig, user string)
+		mistake func(r *outlierRig, user string)
 	}{
 		"typo":           {2, typo},
 		"five users":     {5, typo},
-		"no such binary": {2, func(r *rig, user string) { r.submit(user, job("missing")) }},
-		"three typos":    {2, func(r *rig, user string) { r.submit(user, job("fail", fmt.Sprint(r.jobs+1))) }},
-		"max runtime":    {2, func(r *rig, user string) { r.submit(user, late) }},
-		"missing input": {2, func(r *rig, user string) { // the right command, before its file exists
+		"no such binary": {2, func(r *outlierRig, user string) { r.submit(user, job("missing")) }},
+		"three typos":    {2, func(r *outlierRig, user string) { r.submit(user, job("fail", fmt.Sprint(r.jobs+1))) }},
+		"max runtime":    {2, func(r *outlierRig, user string) { r.submit(user, late) }},
+		"missing input": {2, func(r *outlierRig, user string) { // the right command, before its file exists
 			r.replaceEverywhere("fail", "1")
 			r.submit(user, variant(0))
 			r.awaitIdle()
@@ -263,7 +263,7 @@ func TestSimUsersMistakes_ExcludeNoWorker(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, 1, 4, func(t *testing.T, r *rig) {
+			run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 				for i := range tc.users {
 					user := fmt.Sprint("user", i)
 					for range 3 {
@@ -285,14 +285,14 @@ func TestSimUsersMistakes_ExcludeNoWorker(t *testing.T) {
 	}
 }
 
-func (r *rig) replaceEverywhere(argv ...string) {
+func (r *outlierRig) replaceEverywhere(argv ...string) {
 	for _, w := range r.Workers() {
 		w.ReplaceCommands(argv...)
 	}
 }
 
 func TestSimUsersMistakes_AFurtherOneSetsNoWorkerAside(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		r.failures(6, 2, false, job("fail", "1"))
 		r.failures(2, 2, false, variant(0))
 		r.failures(2, 2, false, job("fail", "2"))
@@ -305,7 +305,7 @@ func TestSimUsersMistakes_AFurtherOneSetsNoWorkerAside(t *testing.T) {
 }
 
 func TestSimSickWorker_IsSetAsideIfNoTwoJobsAreAlike(t *testing.T) {
-	run(t, 1, 4, func(t *testing.T, r *rig) {
+	run(t, 1, 4, func(t *testing.T, r *outlierRig) {
 		r.sick.ReplaceCommands("fail", "1")
 		failed := 0
 		for i := range 12 {

@@ -1,4 +1,4 @@
-package leader_test
+package simtest
 
 import (
 	"context"
@@ -57,9 +57,6 @@ func TestSimScheduler_ConcurrentRegistrations(t *testing.T) {
 		c.Agree()
 	})
 }
-
-// excludeAfterLoss is how long an excluded worker gets no placements.
-const excludeAfterLoss = 2 * time.Second
 
 // An exclusion expires without a state change, so the idle scheduler must poll for it.
 func TestSimScheduler_PlacesAfterExclusionExpires(t *testing.T) {

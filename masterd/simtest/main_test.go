@@ -1,0 +1,9 @@
+package simtest
+
+import (
+	"testing"
+
+	"github.com/hearthd/hearth/test/support/leaktest"
+)
+
+func TestMain(m *testing.M) { leaktest.Main(m) }
