@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"html/template"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -424,8 +425,15 @@ func rateLimitedHandlerOf(s *fakeSource, change ...func(*Config)) *Handler {
 	for _, f := range change {
 		f(&cfg)
 	}
-	return New(cfg)
+	h := New(cfg)
+	// Parsing the templates for every handler would take most of the time of this package's tests.
+	pages, _ := parsedPages.LoadOrStore([2]bool{cfg.Secure, cfg.Proxy != nil}, h.pages)
+	h.pages = pages.(func() map[string]*template.Template)
+	return h
 }
+
+// parsedPages holds a Handler.pages for each combination of the arguments of loadPages.
+var parsedPages sync.Map
 
 // request serves one request with a browser's Accept header.
 func request(h http.Handler, method, target string, change ...func(*http.Request)) *httptest.ResponseRecorder {
