@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 const testIssuer = "https://id.example.org"
@@ -197,6 +198,7 @@ func TestSignIn_TakesOverNoUser(t *testing.T) {
 }
 
 func TestSignIn_BoundsTokens(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.must(signIn("1", "ann", "in use"))

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestDedup_ReturnsFirstResult(t *testing.T) {
@@ -45,6 +46,7 @@ func TestDedup_RejectsFutureBase(t *testing.T) {
 }
 
 func TestDedup_Eviction(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.f.check = false
@@ -88,6 +90,7 @@ func TestDedup_Eviction(t *testing.T) {
 }
 
 func TestDedup_AFloodExpiresOnlyItsSendersRequests(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.f.check = false

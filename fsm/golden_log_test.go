@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // The golden log has one command per line. An empty line starts a new cluster. The hash file has the
@@ -63,6 +64,7 @@ func TestApply_GoldenLogAcceptsEveryCommand(t *testing.T) {
 
 // The FSM builds its own messages from those in commands, so this rewords most of them too.
 func TestApply_MessagesDoNotChangeTheHash(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	wantGoldenHashes(t, replayGoldenLog(t, func(c *replogv1.Command) { reword(c.ProtoReflect()) }, func(*View) {}))
 }

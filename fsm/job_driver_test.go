@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/spark/driverstate"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func TestDriver_Lifecycle(t *testing.T) {
@@ -509,6 +510,7 @@ func TestSnapshot_KeepsAllOfADriversRecord(t *testing.T) {
 }
 
 func TestDriver_HistoryLimit(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	w := newWorld(t)
 	var first model.JobID

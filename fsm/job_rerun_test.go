@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 func rerunWith(id model.JobID, s model.JobSpec) *replogv1.Command {
@@ -225,6 +226,7 @@ func TestSubmissions_EqualOnesAreStoredOnce(t *testing.T) {
 }
 
 func TestSubmissions_LargeOnesDisplaceOnlyLargeUsers(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const size = model.MaxSpecBytes - 1024
 	w := newWorld(t)

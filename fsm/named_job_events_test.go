@@ -8,6 +8,7 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 const rigHour = 60 * rigMinute
@@ -382,6 +383,7 @@ func TestNamedJobs_ExpireOnlyWhenNothingIsPending(t *testing.T) {
 }
 
 func TestNamedJobs_UniqueNamesAreBoundedWithADeadReceiver(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	r := newEventRig(t)
 	r.f.check = false

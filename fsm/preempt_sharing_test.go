@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // pausableSpec returns a Spark application whose driver can pause executors.
@@ -430,6 +431,7 @@ type claimOutcome struct {
 
 // No leader sets several flags of a claim, but the log can store them, and every release must apply them alike.
 func TestPreempt_ClaimWithSeveralFlagsActsAsTheFirst(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	flags := []protoreflect.Name{"release", "reserve", "resume", "pause", "resize", "overbook"}
 	for name, build := range map[string]func(anns, bens model.JobID) model.Claim{

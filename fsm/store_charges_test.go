@@ -163,6 +163,7 @@ func (w *world) dropAuditLog() {
 }
 
 func TestCharges_CoverTheHeap(t *testing.T) { // not parallel: it measures the heap
+	testtier.Long(t)
 	for _, s := range shapes() {
 		w := uncheckedWorld(t)
 		s.add(uncheckedWorld(t), 0) // fills the caches of the libraries

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // earlyEntry encodes a command as commit 1b76cdd1 did.
@@ -92,6 +93,7 @@ func (r *EarlyReplay) Hash(v *View) string {
 
 // hashes-early.txt has the hashes that commit 1b76cdd1 computed for the start of the golden log.
 func TestEarlyLog_HasItsOldOutcomes(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	lines, w, early := readLines(t, goldenLog), newWorld(t), &EarlyReplay{}
 	for i, want := range readLines(t, filepath.Join("testdata", "log", "hashes-early.txt")) {

@@ -136,7 +136,7 @@ func (tm *team) rest() {
 // Every job gets an executor, a user's jobs share that user's part equally, and no core idles while tasks wait.
 func TestSharing_PromisesHoldOnRandomClusters(t *testing.T) {
 	t.Parallel()
-	forSeeds(t, testtier.Size(12, 100), []uint64{1056, 2032, 2077, 3066, 3081}, func(s *cluster) {
+	forSeeds(t, testtier.Size(1, 100), []uint64{1056, 2032, 2077, 3066, 3081}, func(s *cluster) {
 		s.stepMs = 1000
 		tm, users := randomTeam(s), 1+s.rnd.IntN(5)
 		for left := 1 + s.rnd.IntN(30); left > 0; {

@@ -13,10 +13,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 // The check reads the go test commands from make -n, so the Makefiles are the only definition of the tiers.
 func TestTiers_RunEveryTestOnce(t *testing.T) {
+	testtier.Long(t)
 	checkAll := tierCommands(t, "check-all")
 	elsewhere := slices.Concat(tierCommands(t, "nightly"), benchmarkCommands(t))
 	for dir := range testsByDir(t) {
