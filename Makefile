@@ -176,10 +176,23 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 
 # --- steps -------------------------------------------------------------------
 
-.PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps shards
+.PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) downloads longest-packages longest-simulations race-packages race-cluster nightly-steps shards
 
 # The long tests of these packages take minutes that make ci cannot spare.
 LONGEST := ./workerd ./scheduler/preempt ./masterd/recurring
+# Together, these simulations also take minutes.
+SLOWEST := TestSimSparkSubmit_ExitsWithTheJobsResult TestSimKill_StartsNothing TestSimPages_LongLabelsBreakNoCommand \
+	TestSimCutOff_CommandsKeepWaitingAndLoseNoOutput TestSimSignOn_SurvivesFailoverAndOutageOfTheProvider \
+	TestSimDriver_SurvivesTenMinutesWithoutMasters TestSimWeb_ViewsAgreeOnWorkerState \
+	TestSimSparkYield_ChoosesServers TestSimSparkYield_RelievesEachLimit
+SLOWEST_PACKAGES := ./cmd/internal/cli ./test/testcluster
+slowest_pattern = ^($(shell echo $(SLOWEST) | tr ' ' '|'))$$
+
+# The largest downloads of make ci.
+downloads: java-tools rig-tools docs-tools $(TOOLS)/buf $(TOOLS)/promtool
+	@tools/install-spark.sh $(SPARK_OLDEST)
+	@$(lint_env)
+	@$(GO) -C tools list -deps $(TOOL_golangci-lint) >/dev/null
 
 # Shows that lint-languages rejects a bad file of each language.
 lint-selftest: venv-tools java-tools
@@ -187,10 +200,16 @@ lint-selftest: venv-tools java-tools
 
 # What make test leaves out.
 long: $(TOOLS)/gotestsum
-	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip ^TestSimFlood_ $(filter-out $(LONGEST),$(call long_tests,$(PACKAGES))))
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -skip '^TestSimFlood_|$(slowest_pattern)' $(filter-out $(LONGEST),$(call long_tests,$(PACKAGES))))
 
-longest: $(TOOLS)/gotestsum
+longest:
+	@$(MAKE) --keep-going longest-packages longest-simulations
+
+longest-packages: $(TOOLS)/gotestsum
 	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,$(LONGEST)))
+
+longest-simulations: $(TOOLS)/gotestsum
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) -run '$(slowest_pattern)' $(SLOWEST_PACKAGES))
 
 # make test checks that every endpoint has an entry in these simulations.
 flood: $(TOOLS)/gotestsum
