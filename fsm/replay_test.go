@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/support/testtier"
 )
 
 const (
@@ -24,6 +25,7 @@ const (
 )
 
 func TestReplay_OldLogsKeepTheirOutcomes(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	paths, _ := filepath.Glob("testdata/replay/*.zst")
 	for _, path := range paths {
@@ -54,6 +56,7 @@ func TestReplay_EveryFixtureHasALog(t *testing.T) {
 }
 
 func TestReplay_NewestLogHasEveryCommand(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	kinds := (&replogv1.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("kind")
 	seen, level := map[string]bool{}, uint32(1)
