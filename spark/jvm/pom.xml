@@ -29,6 +29,8 @@
     <spark.version>${spark3.version}</spark.version>
     <scala.binary.version>2.12</scala.binary.version>
     <ecj.version>3.41.0</ecj.version>
+    <!-- The tests end before the optimizing JIT compiler pays off. So does Maven, which reads .mvn/jvm.config. -->
+    <argLine>-XX:TieredStopAtLevel=1</argLine>
   </properties>
 
   <dependencies>
