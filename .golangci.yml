@@ -13,12 +13,6 @@ issues:
   max-issues-per-linter: 0
   max-same-issues: 0
 
-formatters:
-  enable:
-    - gofumpt
-  exclusions:
-    generated: lax
-
 linters:
   default: none
   enable:
